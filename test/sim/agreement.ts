@@ -1,6 +1,6 @@
 /**
- * What a quorum is, from outside: counted one by one, in both sets where there are two, by the numbers that the configuration says
- * or else by more than half. Shares no code with the core.
+ * Quorum arithmetic for the simulator's checks. It shares no code with the core, so that a bug there cannot hide itself.
+ * A quorum has the size that the configuration states, or else is a majority. A joint configuration needs both sets.
  */
 import type { Configuration, Voters } from '../../src/core/types.ts';
 
@@ -12,15 +12,18 @@ function counts(set: Voters, holds: (storageUuid: string) => boolean, min: numbe
   return min === undefined ? 2 * holding > set.scribes.length : holding >= min;
 }
 
-/** Whether what they hold is committed. */
+/** Whether the scribes for which `holds` is true form a commit quorum. */
 export const commits = (configuration: Configuration, holds: (storageUuid: string) => boolean): boolean =>
   setsOf(configuration).every((set) => counts(set, holds, set.quorums?.commit));
 
-/** Whether their votes make a leader. */
+/** Whether the scribes for which `votes` is true form a vote quorum. */
 export const elects = (configuration: Configuration, votes: (storageUuid: string) => boolean): boolean =>
   setsOf(configuration).every((set) => counts(set, votes, set.quorums?.vote));
 
-/** Whether no vote can go past what is committed, nor past another vote: the first of a set vote, the last of it hold. */
+/**
+ * Whether every vote quorum overlaps every commit quorum and every other vote quorum. It tries the worst case, in which
+ * one quorum is taken from the start of the list and the other from its end.
+ */
 export function isSafe({ scribes, quorums }: Voters): boolean {
   if (quorums === undefined) return true;
   const voting = scribes.slice(0, quorums.vote);

@@ -1,10 +1,10 @@
-/** Clients: each does one operation after another, mostly at the leader, gives up after a deadline, tries refused writes again. */
+/** Simulated clients. Each performs one operation after another, mostly at the leader, and gives up after a deadline. */
 import type { Random } from '../../src/tools/stress/random.ts';
 import type { Operation } from './operations.ts';
 import type { WorkerHost } from './worker-host.ts';
 import type { World } from './world.ts';
 
-/** After one of these a client stops waiting: the outcome is unknown to it. */
+/** Each operation gets one of these deadlines. After the deadline, the client takes the outcome as unknown. */
 const DEADLINES_MILLIS = [30, 200, 1000];
 
 export class Clients {
@@ -28,7 +28,7 @@ export class Clients {
     this.#stopped = true;
   }
 
-  /** A write by its own client, repeated until one is acknowledged. */
+  /** Repeats a write until an attempt is acknowledged. */
   writeUntilExecuted(done: () => void): void {
     this.#attempt('write', this.#choose(), ({ outcome }) => {
       if (outcome === 'executed') done();
@@ -36,7 +36,10 @@ export class Clients {
     });
   }
 
-  /** Most clients stay with a worker while it serves them; the stubborn ones stay whatever happens, and only read. */
+  /**
+   * Pauses, and then starts the client's next operation. An ordinary client tends to stay with a worker that serves it.
+   * A stubborn client only reads, and stays with its worker for as long as that worker lives.
+   */
   #think(last: WorkerHost | null, stubborn: boolean): void {
     this.#world.schedule.after(this.#random.next() * 2 * this.#world.plan.thinkMillis, () => {
       if (this.#stopped) return;

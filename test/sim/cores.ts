@@ -1,6 +1,6 @@
 /**
- * The classes under test, and nothing else of src at run time, with the disks below them: the simulator takes them as a parameter, so that
- * a mutant can stand in for the real ones. Everything the checks compute they compute without code of the core.
+ * The classes under test. The simulator takes them as a parameter, so that a mutant can replace the real classes. The
+ * checks compute their expectations without these classes.
  */
 
 import { ScribeCore } from '../../src/core/scribe/core.ts';
@@ -13,11 +13,11 @@ import type { LogTree } from './log-tree.ts';
 export interface Cores {
   readonly ScribeCore: typeof ScribeCore;
   readonly WorkerCore: typeof WorkerCore;
-  /** What runs the scribe's machine on a disk. */
+  /** Runs a scribe's core on a disk. */
   readonly ScribeDriver: typeof ScribeDriver;
-  /** What runs the worker's machine, with proposals and reads. */
+  /** Runs a worker's core, with proposals and reads. */
   readonly WorkerDriver: typeof WorkerDriver;
-  /** What scribes live on, where it is not the disk of disk.ts. */
+  /** Makes a scribe's disk. The default is the model disk of disk.ts. */
   readonly newDisk?: (image: Image, tree: LogTree, scribeId: string, storageUuid: string) => ScribeDisk;
 }
 

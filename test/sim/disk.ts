@@ -1,9 +1,10 @@
 /**
- * A scribe's disk: what survives any crash (the image), and records handed over but not yet durable. Records become durable
- * in order, several at once as group commit does; a crash keeps the image and any prefix of the rest. The image is replayed
- * here from the records alone, so the checks know what a disk holds without asking the machine that wrote it.
+ * The model of a scribe's disk. It consists of an image, which survives any crash, and of pending records, which are not
+ * durable yet. Records become durable in order, several at once as in a group commit. A crash keeps the image and any
+ * prefix of the pending records. The image is built from the records alone, so the checks know what a disk holds
+ * without asking the core that wrote it.
  *
- * `Disk` is that and nothing more; `EngineDisk` (engine-disk.ts) is the real engine under the same calls.
+ * `Disk` is only this model. `EngineDisk` (engine-disk.ts) puts the real C++ journal behind the same interface.
  */
 import type { Persist, ScribeStart } from '../../src/core/effects.ts';
 import { type Batch, type EntryId, type FoundConfiguration, type HardState, sameId } from '../../src/core/types.ts';
@@ -21,46 +22,55 @@ export interface DiskRecord {
   readonly node: LogNode | null;
 }
 
-/** What a scribe's process does with its disk. `replayed` is told of each record that has become durable. */
+/** The disk as a simulated scribe uses it. `replayed` is called for each record that becomes durable. */
 export interface ScribeDisk extends FreeSpace {
   /** What is durable. */
   readonly image: Image;
-  /** Handed over and not durable, oldest first. */
+  /** The records that were written and are not durable yet, oldest first. */
   readonly pending: readonly DiskRecord[];
   /** What a scribe that starts now recovers. */
   start(scribeId: string, storageUuid: string): ScribeStart;
-  /** False when it is full and has no room for the record, which is no batch then: for those it is asked before. */
+  /** Returns false if the disk has no room for the record. For a batch, the caller must ask `admits` first. */
   write(record: DiskRecord): boolean;
-  /** Begins what writes it may, each of `max` records at most where it can choose; each is to be completed once. */
+  /**
+   * Starts as many writes as possible, and returns a handle for each. The caller passes each handle to `complete` once.
+   * A write holds at most `max` records, if the disk can choose.
+   */
   submit(max: number): readonly number[];
-  /** A write that was begun completes; returns the number of the last record that became durable, 0 if none did. */
+  /** Completes a write. Returns the number of the last record that became durable, or 0 if none did. */
   complete(write: number, replayed: (record: DiskRecord) => void): number;
-  /** The power goes, or the process. */
+  /** Simulates a power cut or a crash of the process. */
   crash(random: Random, replayed: (record: DiskRecord) => void): void;
-  /** Whole durable batches from `from` on, about `maxBytes`; none when no batch starts there, or the first can not be read. */
+  /** Reads about `maxBytes` of whole durable batches, from index `from` on. Returns none if the first is unreadable. */
   read(from: number, to: number, maxBytes: number): readonly Batch[];
-  /** The batch, which is durable, can not be read from now on; false if it is not where it can be struck (R29). */
+  /** Makes a durable batch unreadable (R29). Returns false if the batch cannot be damaged now. */
   rot(node: LogNode): boolean;
-  /** Reads it for no other reason than to see whether that works. */
+  /** Reads the batch only to find out whether it is damaged. */
   scrub(node: LogNode): void;
   /** What starting, reading and scrubbing have found damaged since the last call. */
   takeFound(): readonly LogNode[];
   /** What was found damaged and is not repaired yet. */
   knownDamage(): readonly LogNode[];
   /**
-   * A moved batch in the place of a damaged one; false when the disk does not take it. `repaired` is called when it is durable, and
-   * a crash before that may lose it. `later` runs something in as long as a write takes.
+   * Writes a good copy in the place of a damaged batch. Returns false if the disk refuses the copy. `repaired` is called
+   * when the copy is durable, and a crash before that may lose it. `later` runs a function after the delay of a write.
    */
   repair(node: LogNode, later: (run: () => void) => void, repaired: () => void): boolean;
-  /** There is no room for another segment, and `left` bytes in the last one; below zero what was taken stands behind its end (S27). */
+  /**
+   * Makes the disk full (S27): there is no room for another segment, and the last segment has `left` bytes free. If `left`
+   * is negative, the pending records lie beyond the segment's end and cannot be written.
+   */
   fill(left: number): void;
-  /** There is room again, and the disk has found out. */
+  /** Gives the disk room again. */
   free(): void;
-  /** Between `fill` and `free`, whether anybody has met that yet or not. */
+  /** True between `fill` and `free`, even if no write has failed yet. */
   readonly isFull: boolean;
-  /** Whether a scribe can start on it: not where the last segment is full and there is no room for another. */
+  /** Whether a scribe can start on this disk. It cannot if the last segment is full and there is no room for another. */
   readonly opens: boolean;
-  /** Rots, with nothing running on it, and is opened again by who must find that out; then it is of no more use. What came of it. */
+  /**
+   * Damages the disk of a stopped scribe, and checks that reopening it does not hide the damage. The disk cannot be used
+   * afterwards. Returns the name of the branch that was reached.
+   */
   spoil?(random: Random): string;
 }
 
@@ -73,7 +83,7 @@ export class Image {
   base: LogNode | null = null;
   /** Complete snapshots on this disk, oldest first. */
   snapshots: readonly Snapshot[] = [];
-  /** Batches that can not be read back; what was cut off may still be among them. */
+  /** Batches that cannot be read back. The set may include batches that were truncated since. */
   readonly corrupt = new Set<LogNode>();
 
   constructor(hardState: HardState, nodes: readonly LogNode[], commit: EntryId) {
@@ -90,7 +100,7 @@ export class Image {
     return this.snapshots.at(-1) ?? null;
   }
 
-  /** The same log and snapshots, to be changed apart from this one. */
+  /** Returns an independent copy with the same log and snapshots. */
   duplicate(): Image {
     const copy = new Image(this.hardState, this.nodes, this.commit);
     this.copyTo(copy);
@@ -181,18 +191,18 @@ export class Image {
     return this.at(node.firstIndex) === node && !this.corrupt.has(node);
   }
 
-  /** What is part of the log and can not be read. */
+  /** The batches of the log that cannot be read. */
   get damage(): readonly LogNode[] {
     return [...this.corrupt].filter((node) => this.at(node.firstIndex) === node);
   }
 
-  /** What opening says of a batch that holds a configuration: where it stands, and what it is if it can be read. */
+  /** What recovery reports of a configuration batch: its position, and its content if the batch is readable. */
   configurationIn(node: LogNode): FoundConfiguration {
     const { firstIndex, term, configuration = null } = node.batch;
     return { id: { index: firstIndex, term }, configuration: this.corrupt.has(node) ? null : configuration };
   }
 
-  /** A copy to go back to: an old backup, or a snapshot of the machine. */
+  /** Takes a backup, and returns a function that rolls the image back to that backup. */
   copy(): () => void {
     const copy = this.duplicate();
     return () => copy.copyTo(this);
@@ -213,7 +223,10 @@ export class Image {
     return { scribeId, storageUuid, snapshot, hardState, logStart, tail, termRuns: runs, commit, configurations };
   }
 
-  /** Whole batches from the one that holds `from` up to one that can not be read: at least one, else at most `maxBytes`. */
+  /**
+   * Reads whole batches, beginning with the batch that holds `from`, and stops at an unreadable batch. Only the first
+   * batch may exceed `maxBytes`.
+   */
   read(from: number, to: number, maxBytes: number): Batch[] {
     const first = this.at(from);
     if (first === undefined) return [];
@@ -231,23 +244,23 @@ export class Image {
   }
 }
 
-/** Stands for the block that a term, a vote or a cut takes in the last segment. */
+/** The space that a small record, such as a vote or a truncation, takes in the last segment. */
 const SMALL_BYTES = 16;
-/** What a journal has room for while it says that it takes such records. */
+/** The disk admits small records only while it has room for this many. */
 const FEW = 4;
-/** Left by batches to such records while there is no room for another segment. */
+/** The segment reserve: space that only small records may use while there is no room for another segment. */
 export const RESERVE_BYTES = 64 * SMALL_BYTES;
 
 export class Disk implements ScribeDisk {
   readonly image: Image;
   pending: DiskRecord[] = [];
-  /** Room in the last segment where there is none for another; null: there is. */
+  /** The free bytes of the last segment while the disk is full, and null otherwise. */
   #left: number | null = null;
   #opens = true;
-  /** Damage that was found, and told to nobody yet. */
+  /** Damage that was found and has not been reported yet. */
   #found: LogNode[] = [];
   readonly #known = new Set<LogNode>();
-  /** Group commit: one write at a time, each taking what has gathered. */
+  /** Whether a write is in flight. As in a group commit, there is one at a time, and it takes the waiting records. */
   #writing = false;
 
   constructor(image: Image) {
@@ -296,7 +309,7 @@ export class Disk implements ScribeDisk {
     return true;
   }
 
-  /** A write is named by how many records it holds. */
+  /** The handle of a write is the number of records that it holds. */
   submit(max: number): readonly number[] {
     if (this.#writing || this.pending.length === 0 || (this.#left ?? 0) < 0) return [];
     this.#writing = true;
@@ -337,7 +350,7 @@ export class Disk implements ScribeDisk {
     return [...this.#known].filter((node) => this.image.corrupt.has(node));
   }
 
-  /** One that can be read is never replaced. */
+  /** A readable batch is never replaced. */
   repair(node: LogNode, later: (run: () => void) => void, repaired: () => void): boolean {
     if (!this.image.corrupt.has(node) || !this.admits(1, node.batch.bytes.length)) return false;
     later(() => {

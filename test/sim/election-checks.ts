@@ -1,6 +1,7 @@
 /**
- * What a worker must have heard before it asks for votes or goes on leading: a vote quorum's terms and tails (R2, R5),
- * a commit quorum's answers (R8). Checked from the messages delivered to it, on its own clock.
+ * Checks what a worker must have received before it acts. To ask for votes, it needs the terms and tails of a vote quorum
+ * (R2, R5). To keep leading, it needs recent answers from a commit quorum (R8). The checks use only the messages that
+ * were delivered to the worker, and the worker's own clock.
  */
 import type { Message, PeerKey, ProbeReply } from '../../src/core/messages.ts';
 import type { Configuration, EntryId, LoggedConfiguration } from '../../src/core/types.ts';
@@ -16,13 +17,13 @@ interface Told {
 }
 
 /**
- * By which configuration a worker has to count, worked out from the messages delivered to it and its log as the tree of logs
- * has it, without asking the machine: the newest of its log, or a newer one that it was told of and its log does not
- * refute (R28). What an answer to its newest probe tells it may not leave out.
+ * Works out by which configuration a worker must count quorums, without asking its core. That is the newest configuration
+ * in the worker's log, or a newer one that a scribe reported and that the log does not refute (R28). The worker may not
+ * ignore a configuration that came in an answer to its newest probe.
  */
 class HeardConfigurations {
   readonly #heard: LoggedConfiguration[];
-  /** The newest log heard of: where it ends, or goes beyond, and its newest configuration. */
+  /** The newest log that was reported: an entry that it reaches, and the id of its newest configuration. */
   #newest: { readonly tail: EntryId; readonly id: EntryId };
 
   constructor(contact: LoggedConfiguration) {
@@ -36,7 +37,10 @@ class HeardConfigurations {
     if (!this.#heard.some((known) => same(known.id, id))) this.#heard.push(configuration);
   }
 
-  /** `tip`: where its log ends. `probed`: what the answers to its newest probe told. Mostly exactly one. */
+  /**
+   * Returns the configurations that the worker may use, which is usually exactly one. `tip` is the end of the worker's
+   * log. `probed` has the configurations from the answers to its newest probe.
+   */
   inForce(tip: LogNode | null, probed: readonly LoggedConfiguration[]): readonly Configuration[] {
     const own = ownOf(tip);
     let oldestInForce: EntryId = own?.id ?? { index: 0, term: 0 };
@@ -48,7 +52,7 @@ class HeardConfigurations {
       .map(({ configuration }) => configuration);
   }
 
-  /** The newest log heard of lacks it: it was not committed when that was written. */
+  /** Whether the newest reported log lacks this configuration, which therefore was not committed. */
   #isSuperseded(id: EntryId): boolean {
     const { tail, id: newest } = this.#newest;
     return notBehind(tail, id) && !notBehind(newest, id);
@@ -63,7 +67,7 @@ function ownOf(tip: LogNode | null): LoggedConfiguration | null {
   return node === null || configuration === undefined ? null : { id: idOf(node), configuration };
 }
 
-/** The log is at least as new as the one that held this entry, and has another in its place. */
+/** Whether the log that ends at `tip` is at least as new as the entry `id`, and has another entry at that index. */
 const refutes = (tip: LogNode | null, id: EntryId): boolean =>
   tip !== null && id.index <= tip.lastIndex && notBehind(idOf(tip), id) && covering(tip, id.index)?.term !== id.term;
 
@@ -72,20 +76,20 @@ export class ElectionChecks {
   readonly #name: string;
   readonly #core: WorkerHost['core'];
   #round = 0;
-  /** The request for votes checked last: made again over a new link, it is still the same. */
+  /** The last request for votes that was checked. The same request may be sent again over a new link. */
   #lastChecked = '';
   /** Answers to the newest probe; a scribe asked again over a new link answers twice. */
   #replies: Told[] = [];
-  /** What scribes told unasked when a leader's link closed (R9), and when that was heard. */
+  /** The reports that scribes sent unasked when a leader's link closed (R9), with their times of arrival. */
   #unasked: (Told & { readonly at: number })[] = [];
   /** Reports that the candidate need not have heeded, because they were old when its attempt began. */
   #dropped: ReadonlySet<Told> = new Set();
-  /** What they told of configurations by the time it asked for votes; what comes later may be left out. */
+  /** The configurations that had been reported when the worker asked for votes. It may ignore later reports. */
   #probed: readonly LoggedConfiguration[] = [];
   /** When each scribe last answered this leader, from its election on. */
   #answeredAt = new Map<PeerKey, number>();
   #electedAt = 0;
-  /** When the configuration that is counted by came into force. */
+  /** When the leader's current configuration came into force. */
   #configuredAt = { index: 0, at: 0 };
 
   readonly #heard: HeardConfigurations;
@@ -112,7 +116,7 @@ export class ElectionChecks {
     if (message.kind === 'appendReply' && role === 'leader' && message.term === term) this.#answeredAt.set(from, now);
   }
 
-  /** An attempt begins: answers to an earlier one's probe are none of its own. */
+  /** The worker has become a candidate. Answers to the probe of an earlier attempt no longer count. */
   stood(now: number): void {
     this.#replies = [];
     // Reports of one election timeout belong together. If the first is older than a heartbeat, a candidate drops them all:
@@ -129,7 +133,7 @@ export class ElectionChecks {
     this.#configuredAt = { index: this.#led().index, at: now };
   }
 
-  /** By the answers of a commit quorum in whose terms it may lead. */
+  /** A leader may resume only if a commit quorum has answered with terms no higher than its own. */
   resumed(): void {
     const { term } = this.#core;
     const may = commits(
@@ -148,7 +152,7 @@ export class ElectionChecks {
     const request = `${this.#round} T${message.term}`;
     if (this.#lastChecked === request) return;
     this.#lastChecked = request;
-    // As old as an answer to a probe may be by then: votes may be asked for once more before the attempt ends, where a link stands only then.
+    // Reports count for as long as answers to a probe do. A candidate may repeat its request late, over a new link.
     this.#unasked = this.#unasked.filter(({ at }) => now - at < 2 * this.#world.plan.worker.electionTimeoutMinMillis);
     const told = [...this.#replies, ...this.#unasked];
     this.#probed = told.filter((one) => !this.#dropped.has(one)).map(({ reply }) => reply.configuration);
@@ -157,30 +161,30 @@ export class ElectionChecks {
       sets.some((configuration) => elects(configuration, saying(told, what)));
     const lower = byQuorum(({ term }) => term < message.term);
     demand(lower, 'term-not-from-majority', () => `${this.#name} asks for ${message.term}`);
-    const { isForesworn } = this.#world.rules; // what is committed here may be below the best tail
+    const { isForesworn } = this.#world.rules; // After a quorum lost entries, a candidate may stay below the best tail.
     const covered = isForesworn || byQuorum(({ tail }) => notBehind(message.tail, tail));
     demand(covered, 'candidate-not-caught-up', () => `${this.#name} asks with ${describeId(message.tail)}`);
   }
 
-  /** By which configurations it may count votes with a log that ends at `tip`. */
+  /** The configurations by which the worker may count votes if its log ends at `tip`. */
   inForce(tip: LogNode | null): readonly Configuration[] {
     return this.#heard.inForce(tip, []);
   }
 
-  /** The configuration of the log that it leads with, and where that stands: a leader goes by nothing else. */
+  /** The newest configuration in the leader's log, and its index. A leader uses no other configuration. */
   #led(): { readonly index: number; readonly configuration: Configuration } {
     const configured = this.#world.rules.leaderOf(this.#core.term)?.tip?.configured ?? null;
     const configuration = configured?.batch.configuration ?? { scribes: [] };
     return { index: idOf(configured).index, configuration };
   }
 
-  /** After a tick: a leader has answers of a commit quorum from within an election timeout, give or take a heartbeat. */
+  /** Checks after a tick that a commit quorum has answered the leader within an election timeout plus a heartbeat. */
   ticked(now: number): void {
     if (this.#core.role !== 'leader') return;
     const { electionTimeoutMaxMillis, heartbeatMillis } = this.#world.plan.worker;
     const { index, configuration } = this.#led();
     if (this.#configuredAt.index !== index) this.#configuredAt = { index, at: now };
-    // A non-voter's time runs from when it became one.
+    // A scribe that has not answered yet is timed from the election, or from the newest configuration.
     const since = Math.max(this.#electedAt, this.#configuredAt.at);
     const max = electionTimeoutMaxMillis + heartbeatMillis;
     const heard = (uuid: string): boolean => now - (this.#answeredAt.get(`scribe:${uuid}`) ?? since) <= max;

@@ -1,4 +1,4 @@
-/** How soon a lost leader is replaced, in virtual time: docs/internals/protocol.md shows the results. */
+/** Measures in virtual time how soon a lost leader is replaced. docs/internals/protocol.md shows the results. */
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
@@ -7,7 +7,7 @@ import { realCores } from './cores.ts';
 import { MANNERS, measure, quantile } from './election-times.ts';
 
 const RUNS = budget(150, 1000);
-/** A request to all and their answers. */
+/** The time for a request to all scribes and for their answers. */
 const BROADCAST_MILLIS = 15;
 
 describe('election times', () => {
@@ -17,9 +17,13 @@ describe('election times', () => {
     return quantile(times, 0.5);
   });
 
-  test('P12 P36: a silent leader is replaced within its timeout and two broadcasts, later the wider the range', () => {
-    const [narrow, wider, widest] = medians as [number, number, number];
+  const [narrow, wider, widest] = medians as [number, number, number];
+
+  test('P12 P36: a wider range of election timeouts replaces a silent leader later', () => {
     assert.ok(narrow < wider && wider < widest, `${medians}`);
+  });
+
+  test('P12 P36: a silent leader is replaced within the election timeout and two broadcasts', () => {
     for (const [at, median] of [narrow, wider, widest].entries())
       assert.ok(median < (MANNERS[at]?.maxMillis ?? 0) + 2 * BROADCAST_MILLIS, `${medians}`);
   });

@@ -1,7 +1,7 @@
 /**
- * How long a cluster is without a leader after its leader is lost, by how the loss shows: as the figure on detecting and
- * replacing a leader in Ongaro's thesis (§9.3) measures it, at 15 ms a broadcast, for several ranges of the election timeout; and
- * where the leader's connections close with it (R9). A leader is lost at a random moment between two heartbeats.
+ * Measures how long a cluster has no leader after it loses its leader, as §9.3 of Ongaro's thesis does. A broadcast takes
+ * 15 ms, and the leader is lost at a random moment between two heartbeats. Either the leader falls silent, which is
+ * measured for several ranges of the election timeout, or its connections close (R9).
  */
 
 import type { Cores } from './cores.ts';
@@ -12,11 +12,11 @@ export interface Manner {
   readonly name: string;
   readonly minMillis: number;
   readonly maxMillis: number;
-  /** The leader's connections close with it; else it falls silent. */
+  /** True if the leader's connections close when it is lost, and false if it only falls silent. */
   readonly closes: boolean;
 }
 
-/** The ranges of the thesis' figure that this repeats, and the crash that closes its links. */
+/** The timeout ranges from the thesis, and a crash that closes the leader's links. */
 export const MANNERS: readonly Manner[] = [
   { name: 'silent, 150–155 ms', minMillis: 150, maxMillis: 155, closes: false },
   { name: 'silent, 150–200 ms', minMillis: 150, maxMillis: 200, closes: false },
@@ -24,10 +24,10 @@ export const MANNERS: readonly Manner[] = [
   { name: 'links close, 150–300 ms', minMillis: 150, maxMillis: 300, closes: true },
 ];
 
-/** One way; a request to all and the answers of a majority take twice that. */
+/** The latency in one direction. A broadcast with its answers takes twice as long. */
 const ONE_WAY_MILLIS = 7.5;
 const HEARTBEAT_MILLIS = 75;
-/** No leader by then: a run that ends so is counted as this long. */
+/** A run that has no leader after this time counts as having taken this long. */
 const GIVE_UP_MILLIS = 20_000;
 
 const NETWORK = { fromMillis: ONE_WAY_MILLIS - 0.5, toMillis: ONE_WAY_MILLIS + 0.5 };

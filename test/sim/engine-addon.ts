@@ -1,5 +1,6 @@
 /**
- * What the simulator knows of the real engine: the calls of its addon (engine/addon.cc), and a batch in the engine's own bytes.
+ * The interface of the simulator's addon (engine/addon.cc), which wraps the real C++ journal, called the engine here.
+ * This file also decodes the batches that the journal returns.
  */
 
 import { createRequire } from 'node:module';
@@ -7,11 +8,11 @@ import { join } from 'node:path';
 import type { Batch, BatchKind, HardState } from '../../src/core/types.ts';
 import { ROOT } from '../harness/root.ts';
 
-/** Bugs to put in around the engine that the simulator must find: see stepped_queue.h. */
+/** Bugs that can be planted around the engine, and that the simulator must find. stepped_queue.h describes them. */
 export const ENGINE_BUGS = { none: 0, unsynced: 1, covers: 2, cuts: 3, tears: 4, raw: 5, early: 6 } as const;
 export type EngineBug = keyof typeof ENGINE_BUGS;
 
-/** What the engine says of a part of a log that it can not read. */
+/** A range of entries that the engine cannot read. */
 export interface DamagedRange {
   readonly from: number;
   readonly to: number;
@@ -37,13 +38,13 @@ export interface NativeDisk {
   complete(write: number): number;
   read(from: number, maxBytes: number): Uint8Array;
   crash(seed: number): void;
-  /** A sector of a disk that is not open turns. */
+  /** Corrupts one sector. The journal must be closed. */
   rot(seed: number): void;
-  /** Bits of the durable batch that begins at an index turn; false if there is none. */
+  /** Corrupts the durable batch that begins at `index`. Returns false if there is no such batch. */
   rotBatch(index: number, seed: number): boolean;
   /** Returns the write sequence number. The batch can be read again once that number is durable. */
   repair(batch: Uint8Array): number;
-  /** All that it knows it can not read. */
+  /** All ranges that the engine knows to be damaged. */
   damage(): readonly DamagedRange[];
   /** What reading has found since the last call. */
   takeFound(): readonly DamagedRange[];
@@ -60,7 +61,7 @@ export interface EngineAddon {
 const HEADER_BYTES = 56;
 const KINDS: readonly BatchKind[] = ['noop', 'command', 'configuration', 'skip', 'codeUpgrade', 'synthetic'];
 
-/** Reads batches without checking them: what a checksum would refuse is for the checks of the simulator to find. */
+/** Decodes batches without verifying checksums, so that the simulator's own checks get to find any damage. */
 export function* decode(encoded: Uint8Array): Generator<Batch> {
   for (let at = 0; at < encoded.length; ) {
     const header = new DataView(encoded.buffer, encoded.byteOffset + at, HEADER_BYTES);
@@ -80,15 +81,15 @@ export function* decode(encoded: Uint8Array): Generator<Batch> {
 const isCode = (error: unknown, codes: readonly string[]): boolean =>
   codes.includes((error as { readonly code?: string }).code ?? '');
 
-/** The engine says that what it was asked for is there and can not be read. */
+/** The requested batch exists, but cannot be read. */
 export const isDamage = (error: unknown): boolean => isCode(error, ['CORRUPT', 'UNCERTAIN_TAIL']);
-/** It is not durable, or not there. */
+/** The requested batch is not durable yet, or does not exist. */
 export const isBeyondTail = (error: unknown): boolean => isCode(error, ['BEYOND_TAIL']);
-/** The log starts later. */
+/** The requested batch lies before the start of the log. */
 export const isGone = (error: unknown): boolean => isCode(error, ['RANGE_GONE']);
 /** The disk is full. */
 export const isNoSpace = (error: unknown): boolean => isCode(error, ['NO_SPACE']);
-/** As the runtime takes it: another batch, or none, is to be put there. */
+/** The engine has refused a repair. A real scribe survives these errors too. */
 export const isRefusedRepair = (error: unknown): boolean =>
   isCode(error, ['BAD_OPTION', 'BAD_BATCH', 'OVERLOADED', 'NO_SPACE']);
 

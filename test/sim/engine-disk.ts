@@ -1,12 +1,11 @@
 /**
- * A scribe's disk with the real engine on it: its group commit takes the records, its recovery says what a crash left, its reads
- * give the batches back. Below it is the engine's own disk in memory, of which a crash keeps any part of what was not
- * synced; when a write completes, virtual time says. The image beside it is replayed from what the engine called durable, and
- * must be what the engine recovers: all of that, and of the rest a prefix.
+ * A scribe's disk that runs the real C++ journal, called the engine here, on a file system in memory. The simulator
+ * decides when each write completes, and a crash keeps an arbitrary part of what was not synced. Beside the engine, an
+ * `Image` replays the records that the engine reported as durable. After a crash, the engine must recover that whole
+ * image and a prefix of the pending records.
  *
- * Where the disk rots (R29), bits of the content of a durable batch turn, below an open journal or between a crash and the next
- * start. What of it is found, and when, is for the engine to say: by recovering, by reading and by scrubbing. Everything else must
- * be as readable as ever.
+ * Rot (R29) flips bits in a durable batch, either while the journal is open or between a crash and the next start. The
+ * engine must find the damage by itself, through recovery, reads and scrubbing. All other batches must stay readable.
  */
 import type { ScribeStart } from '../../src/core/effects.ts';
 import type { Batch } from '../../src/core/types.ts';
@@ -33,7 +32,7 @@ import { demand, Violation } from './violation.ts';
 interface Repair {
   readonly node: LogNode;
   readonly writeSequence: number;
-  /** Whom it is told to. */
+  /** Called when the repair is durable. */
   readonly repaired: () => void;
 }
 
@@ -42,18 +41,19 @@ export class EngineDisk implements ScribeDisk {
   readonly #tree: LogTree;
   readonly #name: string;
   readonly #engine: NativeDisk;
-  /** Handed over and not durable, with the engine's write sequence number. */
+  /** The records that are not durable yet, each with the engine's write sequence number. */
   #pending: { readonly record: DiskRecord; readonly writeSequence: number }[] = [];
-  /** Handed over and not durable. */
+  /** The repairs that are not durable yet. */
   #repairing: Repair[] = [];
   #recovered: Recovered;
-  /** Known to be damaged, and not handed to anybody yet. */
+  /** Damage that was found and has not been reported yet. */
   #found: LogNode[] = [];
   #isFull = false;
-  /** Nothing runs on it; and since that began more of it rotted. */
+  /** No scribe is running on the disk. */
   #isDown = true;
+  /** A batch has rotted since the last recovery, so `#recovered` is out of date. */
   #isStale = false;
-  /** Which bits turn. */
+  /** Chooses the bits that rot flips. */
   readonly #bits: Random;
   readonly #bug: EngineBug;
 
@@ -82,7 +82,7 @@ export class EngineDisk implements ScribeDisk {
     return this.#pending.map(({ record }) => record);
   }
 
-  /** In the engine's own words. Reads the configurations as the runtime does, and what cannot be read is found by that. */
+  /** Returns what the engine recovered. Like a real scribe, it reads the configurations, which may reveal damage. */
   start(scribeId: string, storageUuid: string): ScribeStart {
     if (this.#isStale) this.#recover(0);
     this.#isDown = false;
@@ -121,7 +121,7 @@ export class EngineDisk implements ScribeDisk {
     }
   }
 
-  /** How much is left in the last segment is for the engine to say. */
+  /** The engine itself decides how much room is left in the last segment. */
   fill(): void {
     this.#isFull = true;
     this.#engine.setFull(true);
@@ -137,7 +137,7 @@ export class EngineDisk implements ScribeDisk {
   }
 
   get opens(): boolean {
-    return true; // without the first block that a driven journal writes at once
+    return true; // A journal that the simulator drives writes no block when it opens.
   }
 
   admits(batches: number, bytes: number): boolean {
@@ -192,7 +192,7 @@ export class EngineDisk implements ScribeDisk {
     this.#replay(this.#recover(random.integer(0, 2 ** 32)), replayed);
     this.#pending = [];
     this.#isDown = true;
-    // A repair that was on its way may have come through.
+    // A pending repair may have survived the crash.
     for (const { node } of this.#repairing.splice(0)) {
       if (this.image.at(node.firstIndex) === node && this.#isReadable(node)) this.image.corrupt.delete(node);
     }
@@ -206,14 +206,14 @@ export class EngineDisk implements ScribeDisk {
     return true;
   }
 
-  /** The engine moves old batches. It may have read this one before it rotted, and then holds a good copy now. */
+  /** The engine's compaction may have copied the batch before it rotted. In that case the batch is readable again. */
   scrub(node: LogNode): void {
     const isRepairing = this.#repairing.some((repair) => repair.node === node);
     if (this.image.at(node.firstIndex) !== node || isRepairing || this.#isDropped(node)) return;
     if (this.#isReadable(node)) this.image.corrupt.delete(node);
   }
 
-  /** The engine forgets what is to be dropped at once, the image when that is durable. */
+  /** The engine forgets a dropped prefix at once, but the image does so only when the truncation is durable. */
   #isDropped(node: LogNode): boolean {
     try {
       this.#engine.read(node.firstIndex, 1);
@@ -259,7 +259,7 @@ export class EngineDisk implements ScribeDisk {
     repaired();
   }
 
-  /** The power goes and comes again. Of what was not durable the engine keeps a prefix: how many records. */
+  /** Cuts the power and reopens the engine. Returns how many of the pending records survived. */
   #recover(seed: number): number {
     this.#engine.crash(seed);
     try {
@@ -277,7 +277,7 @@ export class EngineDisk implements ScribeDisk {
     throw new Violation('recovery-differs', this.#difference);
   }
 
-  /** The engine must refuse the disk, or name what it can not read and have the rest whole: never one record fewer in silence. */
+  /** The engine must either refuse the disk, or report the damage and keep the rest. It must never lose a record silently. */
   spoil(random: Random): string {
     this.#engine.crash(random.integer(0, 2 ** 32));
     this.#engine.rot(random.integer(0, 2 ** 32));
@@ -292,7 +292,7 @@ export class EngineDisk implements ScribeDisk {
     return lost.length > 0 ? 'rot reported' : 'rot harmless';
   }
 
-  /** Whether the batch is there; the engine says of one that is not that it is damaged. */
+  /** Whether the engine can read the batch. If it cannot, it must report the batch as damaged. */
   #isReadable(node: LogNode): boolean {
     try {
       const [batch] = decode(this.#engine.read(node.firstIndex, 1));
@@ -316,7 +316,7 @@ export class EngineDisk implements ScribeDisk {
     return `${this.#name} recovered ${found}, damaged ${damage}; durable was ${durable}, of which ${corrupt} rotted`;
   }
 
-  /** All but the log itself. */
+  /** Whether the engine recovered the hard state, commit hint, start and tail of `image`. Batches are not compared. */
   #isRecovered(image: Image): boolean {
     const { hardState, commitHint, logStart, tail } = this.#recovered;
     const { term, votedFor } = image.hardState;
@@ -329,7 +329,7 @@ export class EngineDisk implements ScribeDisk {
     );
   }
 
-  /** Whether these are the batches of the log, each but those that rotted as readable as it was written. */
+  /** Whether the engine returns exactly these batches, apart from those that have rotted. */
   #holds(nodes: readonly LogNode[]): boolean {
     const { corrupt } = this.image;
     for (let at = 0; at < nodes.length; at++) {
@@ -357,7 +357,7 @@ export class EngineDisk implements ScribeDisk {
     return batches;
   }
 
-  /** What is damaged the engine gives nothing of, nor of what was to be read with it when it finds that out; or its repair is on its way. */
+  /** Reads from the engine. Returns no bytes if the read meets damage, or if the range is not durable or was dropped. */
   #readable(from: number, maxBytes: number): Uint8Array {
     try {
       return this.#engine.read(from, maxBytes);
@@ -368,7 +368,7 @@ export class EngineDisk implements ScribeDisk {
   }
 }
 
-/** What makes disks with the engine on them. */
+/** Returns a factory of disks that run the real engine, optionally with a planted bug. */
 export function engineDisks(bug: EngineBug = 'none'): (...of: [Image, LogTree, string, string]) => EngineDisk {
   const addon = loadEngine();
   return (image, tree, scribeId, storageUuid) => new EngineDisk(addon, bug, image, tree, scribeId, storageUuid);

@@ -1,6 +1,6 @@
 /**
- * Whole clusters in virtual time whose scribes write with the real engine: what it recovers after each crash is what the
- * protocol goes on with, and the same checks hold it to account (R29, R30).
+ * Simulator runs in which the scribes write with the real C++ journal, called the engine here. After each crash the
+ * protocol continues with what the journal recovers, and the usual invariants are checked (R29, R30).
  */
 
 import assert from 'node:assert/strict';
@@ -11,13 +11,13 @@ import { engineDisks } from './engine-disk.ts';
 import { reportFailure } from './report.ts';
 import { type RunKind, type RunResult, runSeed } from './run.ts';
 
-/** A run takes three times as long as one on the disk of disk.ts. */
+/** Few seeds, because a run takes three times as long as a run on the model disk of disk.ts. */
 const SEEDS: readonly (readonly [kind: RunKind, count: number])[] = [
   ['faults', 100],
   ['members', 60],
   ['rot', 20],
 ];
-/** A crash with writes in flight that are told to be durable too soon comes about every few seeds. */
+/** The seeds in which a planted bug must be caught. A crash with writes in flight happens every few seeds. */
 const MAX_SEEDS = 100;
 
 const onEngine = (bug?: EngineBug): Cores => ({ ...realCores, newDisk: engineDisks(bug) });
@@ -45,7 +45,7 @@ describe('simulator with the real engine', () => {
     assert.deepEqual([...writes, ...lost, ...rotting, ...repairing].filter(isUnreached), []);
   });
 
-  test('a seed in fifty, run again, is the same: the engine adds no randomness of its own', () => {
+  test('every fiftieth seed gives the same result when it is run again', () => {
     for (let at = 0; at < results.length; at += 50) {
       const { seed, kind } = results[at] as RunResult;
       assert.deepEqual(runSeed(seed, cores, kind), results[at], `${kind} ${seed}`);
@@ -54,14 +54,14 @@ describe('simulator with the real engine', () => {
 
   const bugs: readonly (readonly [EngineBug, RunKind, string, string])[] = [
     ['unsynced', 'faults', 'R30: a write counts as durable before it is synced', 'recovery-differs'],
-    ['covers', 'faults', 'R30: a sync counts for writes that were handed over after it', 'recovery-differs'],
-    ['cuts', 'members', 'R29: a recovery that cuts off what is corrupt as if it were torn', 'rot-unnoticed'],
-    ['tears', 'rot', 'R29: a log that ends in what can not be read, and is opened without that', 'recovery-differs'],
-    ['raw', 'rot', 'R29: a read that gives what stands there, whether it holds or not', 'log-matching'],
-    ['early', 'rot', 'R29: a repair that counts before it is durable', 'rot-unnoticed'],
+    ['covers', 'faults', 'R30: a sync counts for writes that were submitted after it', 'recovery-differs'],
+    ['cuts', 'members', 'R29: recovery truncates a corrupt block as if it were torn', 'rot-unnoticed'],
+    ['tears', 'rot', 'R29: recovery drops damaged batches at the end of the log', 'recovery-differs'],
+    ['raw', 'rot', 'R29: a read returns bytes that fail their checksum', 'log-matching'],
+    ['early', 'rot', 'R29: a repair counts before it is durable', 'rot-unnoticed'],
   ];
   for (const [bug, kind, what, caughtBy] of bugs) {
-    test(`${what} is caught by ${caughtBy}`, (context) => {
+    test(`${caughtBy} catches the bug "${what}"`, (context) => {
       const mutant = onEngine(bug);
       const others = new Set<string>();
       for (let seed = 1; seed <= MAX_SEEDS; seed++) {

@@ -1,6 +1,6 @@
 /**
- * The faults of a run: each kind the plan names happens at random times, lasts a while, and ends. All are legal: a majority
- * may be away for a time, nothing that a disk called durable is ever lost.
+ * Injects the faults of a run. Each kind of fault in the plan happens at random times, lasts a while, and ends. The
+ * protocol must survive all of them: a majority may be unreachable for a time, but no disk loses durable data.
  */
 import type { Role } from '../../src/core/effects.ts';
 import type { Random } from '../../src/tools/stress/random.ts';
@@ -10,7 +10,7 @@ import type { FaultKind } from './plan.ts';
 import type { ScribeSite } from './scribe-host.ts';
 import type { WorkerSite, World } from './world.ts';
 
-/** Where the protocol stands when a fault happens; the first that is true. */
+/** The stages that the protocol can be in when a fault happens. If several apply, the first counts. */
 export const STAGES = ['electing', 'leaderless', 'writing', 'settled'] as const;
 
 function stageOf(world: World): (typeof STAGES)[number] {
@@ -22,9 +22,9 @@ function stageOf(world: World): (typeof STAGES)[number] {
 
 export class Faults {
   readonly #world: World;
-  /** When faults happen. */
+  /** Decides when faults happen. */
   readonly #times: Random;
-  /** What they do: a stream for each, so that one left out changes no other. */
+  /** Decides what the current fault does. Each fault has its own stream, so that leaving one out changes no other. */
   #random: Random;
   #over = false;
   #number = 0;
@@ -40,7 +40,7 @@ export class Faults {
     for (const [kind, every] of world.plan.faults) this.#next(kind, every);
   }
 
-  /** No more faults, and what is broken is repaired. */
+  /** Stops injecting faults, and heals everything that is still broken. */
   end(): void {
     const world = this.#world;
     this.#over = true;
@@ -77,7 +77,7 @@ export class Faults {
     });
   }
 
-  /** How many faults there were, with those left out. */
+  /** The number of faults so far, including those that were left out. */
   get number(): number {
     return this.#number;
   }
@@ -186,7 +186,7 @@ export class Faults {
       network.cut(left, right);
       if (bothDirections) network.cut(right, left);
     }
-    // Most links across a cut are given up after a while; some outlast it and deliver late.
+    // Most links across a cut break after a while. Some outlast the cut, and deliver their messages late.
     this.#later(() => {
       for (const link of network.links) {
         const [left, right] = link.ends.map(({ site }) => site) as [string, string];
@@ -204,7 +204,7 @@ export class Faults {
     });
   }
 
-  /** A leader that can talk to a minority only: what it appends there is to be truncated one day. */
+  /** Leaves the leader with only a minority of the scribes, so that what it appends must be truncated later. */
   #strandLeader(): void {
     const leader = this.#world.leader?.site;
     if (leader === undefined) return;
@@ -225,7 +225,7 @@ export class Faults {
     if (site !== undefined) this.#crashWorker(site);
   }
 
-  /** Elections are short: look every millisecond for a while. */
+  /** Calls `run` during the next election. Elections are short, so this polls every millisecond for a while. */
   #whenElecting(run: () => void, polls = 200): void {
     if (this.#over) return;
     const electing = this.#world.workers.some(({ process }) => process?.core.role === 'candidate');
@@ -233,7 +233,7 @@ export class Faults {
     else if (polls > 0) this.#world.schedule.after(1, () => this.#whenElecting(run, polls - 1));
   }
 
-  /** At any step of a change: just after a leader appended one of its configurations, or a while later. */
+  /** Calls `run` within 20 ms of finding the leader in a membership change. */
   #whenChanging(run: () => void, polls = 200): void {
     if (this.#over) return;
     const configuration = this.#world.leader?.core.configuration.configuration;
@@ -252,7 +252,7 @@ export class Faults {
     this.#later(() => this.#world.startScribe(site));
   }
 
-  /** One, more than half of them, or all. */
+  /** Picks one scribe, a majority, or all scribes. */
   #someScribes(): readonly ScribeSite[] {
     const scribes = this.#world.scribes.filter(({ gone }) => !gone);
     const first = this.#random.integer(0, scribes.length);
@@ -260,7 +260,7 @@ export class Faults {
     return [...scribes, ...scribes].slice(first, first + count);
   }
 
-  /** S27: with any room left in the last segment, its reserve used up or not, or less than none. */
+  /** S27: fills the disk. The last segment may have room for batches, only for small records, or for nothing. */
   #fillDisk(site: ScribeSite): void {
     if (site.disk.isFull) return;
     const max = this.#random.pick([0, RESERVE_BYTES, 4 * RESERVE_BYTES]);

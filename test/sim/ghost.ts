@@ -1,8 +1,11 @@
 /**
- * What is committed, worked out from disks alone: an entry is chosen once a commit quorum of scribes has durably appended it, or
- * a later entry of the same term, while their own durable term was that term (Raft's commit rule, seen from outside). A
- * quorum of what: of any configuration that the leader's log has had in force since it held the entry (Raft §6). Chosen
- * is for ever: later truncations, votes and crashes do not undo it, and nothing may contradict it.
+ * The ghost log: what is really committed, worked out from the disks alone, without asking any server. The simulator
+ * calls such entries chosen, as Paxos does.
+ *
+ * A scribe accepts an entry if it appends the entry durably while its durable term is the entry's term. An entry is
+ * chosen once a commit quorum has accepted it, and all entries before it are then chosen too. This is Raft's commit rule.
+ * The quorum may be of any configuration that was in force in the leader's log since that log held the entry (Raft §6).
+ * A chosen entry stays chosen through all later truncations, votes and crashes, and nothing may contradict it.
  */
 
 import type { Configuration } from '../../src/core/types.ts';
@@ -33,7 +36,7 @@ export class Ghost {
     return position !== undefined && this.nodes[position] === node;
   }
 
-  /** The configurations under which what is committed may have become so, newest first: of the committed log. */
+  /** The configurations in the committed log, newest first. */
   get configurations(): readonly Configuration[] {
     return configurationsSince(this.nodes[0] as LogNode, this.tip);
   }
@@ -54,7 +57,7 @@ export class Ghost {
     return this.consider(node.term, tip);
   }
 
-  /** Choose what is to be chosen in a term whose leader's log ends at `tip`. Returns whether anything new was. */
+  /** Chooses all that a quorum has accepted in `term`, whose leader's log ends at `tip`. Returns whether any was new. */
   consider(term: number, tip: LogNode): boolean {
     const inTerm = this.#accepted.get(term);
     if (inTerm === undefined) return false;
@@ -67,7 +70,7 @@ export class Ghost {
     return chosen !== undefined && this.#extend(chosen);
   }
 
-  /** The scribe's disk went back in time: what it accepted after the copy was made helps nobody to choose from now on. */
+  /** The scribe's disk was rolled back, so what the scribe has accepted no longer counts towards a quorum. */
   forget(storageUuid: string): void {
     for (const inTerm of this.#accepted.values()) inTerm.delete(storageUuid);
   }

@@ -1,6 +1,6 @@
 /**
- * A process that runs one machine: links, a clock of its own, pauses, and the driver's duty of stepping the machine with one
- * event at a time. What is common to scribes and workers; it decides nothing about the protocol.
+ * The base class of the simulated scribe and worker processes. It provides links, a drifting clock and pauses, and
+ * delivers one event at a time. It makes no decision of the protocol.
  */
 import type { Clock } from '../../src/base/clock.ts';
 import type { Peer } from '../../src/core/effects.ts';
@@ -16,7 +16,7 @@ export type HostEvent =
   | { readonly kind: 'message'; readonly from: PeerKey; readonly message: Message }
   | { readonly kind: 'tick' };
 
-/** A tick that moves nothing forward, this often at one moment, is a spin. */
+/** A core that asks for more ticks than this without any time passing is spinning. */
 const MAX_TICKS_AT_ONCE = 20;
 
 export abstract class Host implements Station {
@@ -29,7 +29,7 @@ export abstract class Host implements Station {
   protected readonly links = new Map<PeerKey, Link>();
   readonly #dialling = new Set<PeerKey>();
   readonly #clock: { readonly rate: number; readonly offset: number };
-  /** Something happened after which other peers may be wanted, or one that is wanted is missing. */
+  /** True if a link may be missing, so that `settle` has to compare the links with the wanted peers. */
   protected mayMiss = true;
   #inbox: (() => void)[] | null = null;
   #ticks = { at: -1, count: 0 };
@@ -97,12 +97,12 @@ export abstract class Host implements Station {
     const inbox = this.#inbox;
     this.#inbox = null;
     this.mayMiss = true;
-    if (this.random.chance(0.5)) this.settle(); // dials before it reads what has arrived, or after
+    if (this.random.chance(0.5)) this.settle(); // The process may dial before or after it reads its inbox.
     for (const run of inbox) if (this.alive) run();
     this.settle();
   }
 
-  /** Do it now, or when the pause ends; never when dead. */
+  /** Calls `run` now, or when the current pause ends. It is never called if the process has died. */
   protected whenRunning(run: () => void): void {
     if (!this.alive) return;
     if (this.#inbox !== null) this.#inbox.push(run);
@@ -150,7 +150,7 @@ export abstract class Host implements Station {
   message(link: Link, message: Message): void {
     const { key } = otherEnd(link, this);
     this.whenRunning(() => {
-      // What an older link still delivers counts only where the plan lets late messages in; the machine must bear them (P04).
+      // Messages from a replaced link are delivered only if the plan allows that. The core must tolerate them (P04).
       const current = this.links.get(key);
       if (current === undefined || (current !== link && !this.world.plan.lateMessages)) return;
       this.world.trace(() => `${this.site} <- ${this.world.nameOf(key)} ${this.world.describe(message)}`);
@@ -169,14 +169,14 @@ export abstract class Host implements Station {
     this.world.network.dial(this, key);
   }
 
-  /** After a step: dial who is missing. */
+  /** Dials the peers that are wanted and not linked. Called after each step. */
   protected settle(): void {
     if (!this.alive || this.paused) return;
     if (this.mayMiss) for (const key of this.wanted()) this.dial(key);
     this.mayMiss = false;
   }
 
-  /** A machine that wants tick after tick while no time passes spins. */
+  /** Counts a tick, and fails if the core keeps asking for ticks while no time passes. */
   protected ticked(): void {
     const at = this.world.schedule.now;
     this.#ticks = { at, count: this.#ticks.at === at ? this.#ticks.count + 1 : 1 };
@@ -185,7 +185,7 @@ export abstract class Host implements Station {
     this.world.trace(() => `${this.site} tick`);
   }
 
-  /** Step a machine; whatever it throws is a broken invariant of its own. */
+  /** Calls into the code under test, and turns any exception into a violation. */
   protected guarded<Effects>(run: () => Effects): Effects {
     try {
       return run();

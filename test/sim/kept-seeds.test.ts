@@ -1,4 +1,7 @@
-/** Seeds that once broke a promise, or that only a bug put in on purpose breaks, with as few faults as that takes: run for ever. */
+/**
+ * Regression seeds from test/seeds/kept.json. Each seed once broke an invariant, through a real bug or a mutant, and has
+ * been shrunk to the faults that mattered.
+ */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { describe, test } from 'node:test';
@@ -9,7 +12,7 @@ interface KeptSeed {
   readonly seed: number;
   readonly kind: RunKind;
   readonly leftOut: readonly number[];
-  /** The promise that was broken, and by what. */
+  /** The invariant that was broken, and the bug that broke it. */
   readonly found: string;
 }
 
@@ -19,7 +22,7 @@ const kept = JSON.parse(
 
 describe('kept seeds', () => {
   for (const { seed, kind, leftOut, found } of kept) {
-    test(`${kind} ${seed}: ${found}`, () => {
+    test(`seed ${seed} of kind ${kind} keeps every invariant (it once found ${found})`, () => {
       assert.equal(runSeed(seed, realCores, kind, new Set(leftOut)).violation, null);
     });
   }

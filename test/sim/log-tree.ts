@@ -1,12 +1,12 @@
 /**
- * Every batch any leader ever built, each under the one it follows. Log Matching is the claim that this is a tree in which
- * a position (index, term) names one node: then whoever holds an entry holds the same history below it. Nodes are made only
- * where a leader is seen to append; whatever turns up anywhere else must already be here.
+ * Every batch that any leader has built, each as a child of the batch that it follows. Raft's Log Matching property
+ * says that an index and a term identify one node of this tree, so that all logs with that entry have the same history.
+ * A node is added only when a leader appends. A batch that is seen anywhere else must already be in the tree.
  */
 import type { Batch, Configuration, EntryId } from '../../src/core/types.ts';
 import { demand } from './violation.ts';
 
-/** An entry that no client waits for: it makes batches longer. */
+/** The command of a filler entry, which only makes a batch longer. No client waits for it. */
 export const SYNTHETIC = -1;
 /** Commands from this number on belong to calls that are sent again: they may be in the log several times. */
 export const NUMBERED = 1_000_000_000;
@@ -67,7 +67,7 @@ export class LogTree {
     return node;
   }
 
-  /** The node of a batch met somewhere; it must be the very batch a leader built, unchanged. */
+  /** Returns the node of a batch that was seen `where`. The batch must equal the batch that a leader built. */
   find(batch: Batch, where: string): LogNode {
     const node = this.#starts.get(position(batch.firstIndex, batch.term));
     const name = (): string => `${describeId({ index: batch.firstIndex, term: batch.term })} ${where}`;
@@ -79,7 +79,7 @@ export class LogTree {
     return node;
   }
 
-  /** The node that ends at an entry; null before the first one, undefined when no leader ever built it. */
+  /** Returns the node that ends at the entry: null for the empty log, and undefined if no leader has built it. */
   endingAt(id: EntryId): LogNode | null | undefined {
     return id.index === 0 && id.term === 0 ? null : this.#ends.get(position(id.index, id.term));
   }

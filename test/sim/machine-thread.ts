@@ -1,6 +1,6 @@
 /**
- * The thread of a state machine in virtual time. It runs the shipped code that applies log entries.
- * The answer to a query is the index up to which everything is applied.
+ * Simulates the thread of a worker's state machine in virtual time. It runs the real code that applies log entries.
+ * The answer to every query is the applied index.
  */
 
 import type { EntryContext, StateMachine } from '../../src/node/machine/contract.ts';
@@ -28,7 +28,7 @@ export class SimulatedThread implements ApplyTarget {
   readonly #runner = new Runner(this.#machine, new CrashLocation());
   #runs = 0;
 
-  /** `later` runs something when the thread would come to it; never when the process is dead by then. */
+  /** `later` runs a function after the thread's delay, unless the process has died by then. */
   constructor(site: string, later: (run: () => void) => void) {
     this.#site = site;
     this.#later = later;
@@ -42,7 +42,7 @@ export class SimulatedThread implements ApplyTarget {
     return this.#machine.numbered;
   }
 
-  /** It never dies before its process. */
+  /** The simulated thread never crashes without its process. */
   onCrash(): void {}
 
   upgradeCode(): never {
@@ -66,7 +66,7 @@ export class SimulatedThread implements ApplyTarget {
     return this.#run(() => queries.map(() => encodeNumber(this.appliedIndex)));
   }
 
-  /** A promise whose listener runs in virtual time, and not when the event loop comes to it. Nobody chains on it. */
+  /** Returns a thenable whose listener runs in virtual time rather than in the event loop. It cannot be chained. */
   #run<Value>(work: () => Value): PromiseLike<Value> {
     // biome-ignore lint/suspicious/noThenProperty: that is what makes it a promise
     return { then: (taken) => this.#later(() => taken?.(work())) as never };
@@ -86,11 +86,11 @@ export class SimulatedThread implements ApplyTarget {
   }
 }
 
-/** Keeps a fingerprint of all commands that it has applied. It answers with the command, or a numbered call with its index. */
+/** Keeps a fingerprint of the applied commands. The result of a command is the command, and of a numbered call its index. */
 class SimulatedMachine implements StateMachine {
   /** Fingerprint of all commands applied, in order. */
   state = 0;
-  /** Where the numbered calls were applied. */
+  /** The index at which each numbered call was applied. */
   readonly numbered = new Map<number, number>();
   /** A numbered call that was applied a second time. */
   repeated: number | null = null;

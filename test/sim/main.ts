@@ -1,7 +1,9 @@
 /**
- * `npm run sim -- --seed N [--seeds K] [--kind faults|members|…] [--engine real] [--leave-out 1,2] [--verbose]`:
- * run seeds N, N+1, …, with the real engine on the scribes' disks or without,
- * without the faults of those numbers; exit 1 at the first violation.
+ * The simulator's command line. run.ts explains the simulator.
+ *
+ * `npm run sim -- --seed N [--seeds K] [--kind faults|members|…] [--engine real] [--leave-out 1,2] [--verbose]` runs K
+ * seeds from N on, and exits with 1 at the first violation. `--engine real` puts the C++ journal on the scribes' disks.
+ * `--leave-out` skips the faults with the given numbers.
  * `npm run sim -- system …` runs the simulation of the whole system instead.
  */
 import { parseArgs } from 'node:util';

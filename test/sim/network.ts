@@ -1,7 +1,7 @@
 /**
- * Links between processes: ordered, reliable while they last, and they may break at any time, losing the end of what is in
- * flight; the two ends learn of it at different times. A cut (one way) stalls a direction as a lost route does under TCP: what was sent
- * waits, and arrives if the route returns before the link is given up.
+ * The simulated network. A link delivers messages reliably and in order while it lasts. It may break at any time and
+ * lose the last messages in flight, and its two ends learn of the break at different times. A cut stalls one direction,
+ * as a lost route does under TCP: the messages wait, and arrive if the route returns before the link breaks.
  */
 import type { Peer } from '../../src/core/effects.ts';
 import type { Message, PeerKey } from '../../src/core/messages.ts';
@@ -14,7 +14,7 @@ import { demand } from './violation.ts';
 export interface Station {
   readonly key: PeerKey;
   readonly peer: Peer;
-  /** Where it runs: what cuts and partitions are between. Survives restarts. */
+  /** The place where the process runs, which outlasts restarts. Cuts and partitions are between sites. */
   readonly site: string;
   readonly alive: boolean;
   linkUp(link: Link): void;
@@ -25,15 +25,15 @@ export interface Station {
 
 interface Direction {
   readonly queue: Message[];
-  /** Arrivals that found the route cut: to be repeated when it returns. */
+  /** The number of deliveries that met a cut. They are retried when the cut heals. */
   stalled: number;
   lastAt: number;
-  /** Nothing arrives before: where what a broken link still carries is stuck for a while. */
+  /** No message arrives before this time. It delays the messages that a broken link still carries. */
   heldUntil: number;
 }
 
 export interface Link {
-  /** The one that dialled, then the one that accepted. */
+  /** The dialler, then the acceptor. */
   readonly ends: readonly [Station, Station];
   readonly directions: readonly [Direction, Direction];
   broken: boolean;
@@ -44,13 +44,13 @@ export interface NetworkDelays {
   readonly toMillis: number;
 }
 
-/** More than this waiting in one direction breaks the link, as an outbox limit does. */
+/** A link breaks if more messages than this wait in one direction, as with the limit of a real outbox. */
 const MAX_QUEUED = 256;
 
-/** How long what was under way on a broken link may be stuck. */
+/** The longest delay of the messages that a broken link still carries. */
 const MAX_HELD_MILLIS = 200;
 
-/** How long after its machine died an end may still believe in a link. */
+/** The longest time that one end takes to notice that the computer at the other end has died. */
 export const LATE_LINK_DOWN_MILLIS = 400;
 
 export const otherEnd = (link: Link, station: Station): Station =>
@@ -78,7 +78,7 @@ export class Network {
     this.#stations.set(station.key, station);
   }
 
-  /** The process is gone: its links close, quickly when its machine says so, late when the machine died with it. */
+  /** Removes a dead process and breaks its links. If `late`, its computer died too, so the peers notice only later. */
   leave(station: Station, late: boolean): void {
     if (this.#stations.get(station.key) === station) this.#stations.delete(station.key);
     for (const link of this.#links) if (link.ends.includes(station)) this.break(link, late);
@@ -127,7 +127,7 @@ export class Network {
     if (link.broken) return;
     link.broken = true;
     this.#links.delete(link);
-    // Some of what was under way still arrives, before the end is noticed or, where a newer link exists already, after it.
+    // Some messages in flight still arrive, possibly after the break was noticed and a newer link exists.
     for (const direction of link.directions) {
       direction.queue.length = this.#random.integer(0, direction.queue.length + 1);
       if (this.#random.chance(0.5)) direction.heldUntil = this.#schedule.now + this.#random.next() * MAX_HELD_MILLIS;

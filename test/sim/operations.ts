@@ -1,7 +1,7 @@
 /**
- * What clients asked and were told, and whether one order explains it. The state machine is the list of commands applied, so
- * a read's answer is how much of the log it saw, and linearizability comes down to three comparisons with the highest index
- * any operation had shown before this one began.
+ * Records the clients' operations, and checks that they are linearizable. The simulated state is the list of applied
+ * commands, so a read's answer is the log index that it saw. That makes the check simple: each operation is compared
+ * with its floor, which is the highest index that any operation had returned before this operation began.
  */
 import { type LogNode, NUMBERED, SYNTHETIC } from './log-tree.ts';
 import { demand } from './violation.ts';
@@ -45,7 +45,7 @@ export class Operations {
     return operation;
   }
 
-  /** What was shown so far may be gone, and is shown by some and not by others: from now on no order explains it. */
+  /** Forgets the history and stops checking the order. Called when a quorum has lost acknowledged writes. */
   forget(): void {
     this.#isOrdered = false;
     this.#shown = 0;
@@ -78,7 +78,7 @@ export class Operations {
     operation.settled(operation);
   }
 
-  /** Against the committed log at the end: each command at most once, where it was said to be, and never one that was refused. */
+  /** Checks the final log. Each write is there at most once, an acknowledged write at its index, a refused write never. */
   check(committed: readonly LogNode[]): void {
     const at = new Map<number, number>();
     for (const node of committed) {

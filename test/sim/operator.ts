@@ -1,8 +1,10 @@
 /**
- * Who changes the members in a run: adds, removes, replaces and moves scribes, and loses whole disks, one change after the other,
- * through whichever worker leads, asking again where no answer came. Legal throughout: never more disks are lost than the
- * configuration bears, and a lost disk comes back only as a new one, under another storage uuid, that asks to be let in (R26).
- * Where the plan has numbers for quorums it changes those too, and now and then asks for numbers that must be refused.
+ * The simulated operator, who changes the members during a run. It adds, removes, replaces and moves scribes, and
+ * destroys disks. It makes one change at a time through the current leader, and asks again if no answer comes.
+ *
+ * The operator stays within what the protocol promises. It never destroys more disks than the configuration tolerates,
+ * and replaces a lost disk by a new member with a new storage uuid (R26). If the plan has explicit quorum sizes, the
+ * operator changes those too, and sometimes asks for unsafe sizes, which must be refused.
  */
 import type { MembershipChange, QuorumChoice } from '../../src/core/membership.ts';
 import type { Quorums, ScribeMember } from '../../src/core/types.ts';
@@ -11,7 +13,7 @@ import { Image } from './disk.ts';
 import { someQuorums } from './plan.ts';
 import type { World } from './world.ts';
 
-/** An answer that does not come for so long is not waited for. */
+/** The operator asks again after this time without an answer. */
 const TIMEOUT_MILLIS = 400;
 const MAX_SCRIBES = 6;
 
@@ -21,7 +23,7 @@ export class Operator {
   #stopped = false;
   #made = 0;
   #request = 0;
-  /** The change that is wanted until it is done. */
+  /** The change in progress. */
   #wanted: MembershipChange | null = null;
   /** How many changes of each kind were carried out. */
   readonly done = new Map<string, number>();
@@ -32,7 +34,7 @@ export class Operator {
     this.#next(everyMillis);
   }
 
-  /** No new change; the one under way is carried out. */
+  /** Starts no further change. The change in progress is still completed. */
   stop(): void {
     this.#stopped = true;
   }
@@ -74,14 +76,14 @@ export class Operator {
     return { kind: 'replace', scribeId: victim.scribeId, member: this.#format(scribeId) };
   }
 
-  /** Without any one disk, what is committed is still on another, and a leader can still be elected. */
+  /** Whether the loss of any one disk leaves a copy of every committed entry, and a vote quorum. */
   get #bearsLoss(): boolean {
     const { scribes, quorums } = this.#world.members;
     if (quorums === undefined) return scribes.length > 2;
     return quorums.commit > 1 && quorums.vote < scribes.length;
   }
 
-  /** Then whoever goes may have the last good copy; one that is replaced has passed it on. */
+  /** Whether a member has damage. A scribe that is removed or lost might then take the last good copy with it. */
   get #isDamaged(): boolean {
     const { scribes } = this.#world;
     return scribes.some(({ disk, gone, storageUuid }) => {
@@ -89,19 +91,19 @@ export class Operator {
     });
   }
 
-  /** Numbers for so many scribes; a fifth of them just not enough to meet. */
+  /** Picks quorum sizes for this many scribes. In a fifth of the cases the quorums are one short of overlapping. */
   #numbers(scribes: number): Quorums {
     const quorums = someQuorums(scribes, this.#random);
     return this.#random.chance(0.2) ? { ...quorums, vote: scribes - quorums.commit } : quorums;
   }
 
-  /** With every change of how many there are, where numbers decide. */
+  /** Picks the quorums for a change in the number of scribes, if the plan uses explicit quorum sizes. */
   #chosenFor(scribes: number): { readonly quorums?: QuorumChoice } {
     if (this.#world.plan.quorums === null) return {};
     return { quorums: this.#random.chance(0.3) ? 'majority' : someQuorums(scribes, this.#random) };
   }
 
-  /** The disk is gone for good; a blank one takes its place in the machine (P21). */
+  /** Destroys a scribe's disk, and returns the change that replaces it by a blank disk (P21). */
   #lose({ scribeId, storageUuid }: ScribeMember): MembershipChange {
     this.#world.trace(() => `${scribeId} loses its disk`);
     this.#world.reach('disk lost');
@@ -110,7 +112,7 @@ export class Operator {
     if (site !== undefined) site.gone = true;
     const found = site?.disk.spoil?.(this.#random);
     if (found !== undefined) this.#world.reach(found);
-    // Somebody may bring the old name and uuid back with nothing else on the disk: that is nobody either.
+    // Sometimes a blank disk also appears under the old name and uuid. It must not count as the old member.
     if (this.#random.chance(0.4)) this.#format(scribeId, storageUuid);
     return { kind: 'replace', scribeId, member: this.#format(scribeId) };
   }
@@ -119,7 +121,7 @@ export class Operator {
     return `n${++this.#made}`;
   }
 
-  /** None is used twice: a disk at another address than before is the same one, and another disk at a new address is not. */
+  /** Returns an address that has never been used. */
   #address(scribeId: string): string {
     return `${scribeId}:${++this.#made + 1}`; // the first scribes have port 1
   }
@@ -157,13 +159,13 @@ export class Operator {
     });
   }
 
-  /** `change`: what was carried out, or null. */
+  /** `change` is the change that was carried out, or null if it was refused. */
   #finished(change: MembershipChange | null): void {
     this.#wanted = null;
     this.#request++;
     if (this.#stopped) this.#world.schedule.after(600, () => this.#world.rescueWorkers());
     if (change !== null) this.done.set(change.kind, (this.done.get(change.kind) ?? 0) + 1);
-    // Those who are out are stopped some time later, or run on; whatever they say must not count (R27).
+    // Removed scribes are stopped some time later, or keep running. Their messages must not count (R27).
     for (const site of this.#world.scribes) {
       if (site.gone || this.#world.isMember(site.storageUuid) || this.#random.chance(0.3)) continue;
       this.#world.schedule.after(this.#random.integer(0, 500), () => {

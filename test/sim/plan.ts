@@ -1,6 +1,6 @@
 /**
- * What one seed tries: the size of the cluster, how slow things are, how small the limits, and which kinds of fault happen
- * how often. Each seed picks its own few kinds (swarm testing): all at once hide what each would show alone.
+ * The plan of a seed: the size of the cluster, its delays and limits, and which kinds of fault happen how often. Each
+ * seed picks only a few kinds (swarm testing), because all kinds at once would hide the bugs that each shows alone.
  */
 import type { WorkerOptions } from '../../src/core/effects.ts';
 import type { Quorums } from '../../src/core/types.ts';
@@ -30,10 +30,10 @@ const PICKED = [
 
 export const FAULT_KINDS = [...PICKED, 'full-disk'] as const;
 
-/** Kinds that lead furthest: logs that part, leaders that do not know they are deposed. */
+/** The kinds that find the most bugs. They cause diverging logs, and leaders that do not know that they are deposed. */
 const TELLING = ['reconnect', 'strand-leader', 'strand-in-election', 'crash-in-election', 'twin-worker'] as const;
 
-/** Together they make logs part again and again: leaders of a minority, short-lived ones, one after the other. */
+/** Together these kinds make logs diverge again and again, through a series of short-lived leaders with a minority. */
 const FEUD = ['strand-leader', 'strand-in-election', 'crash-in-election', 'crash-leader'] as const;
 
 export type FaultKind = (typeof FAULT_KINDS)[number] | 'crash-in-change';
@@ -54,7 +54,7 @@ export interface Plan {
   readonly faults: ReadonlyMap<FaultKind, number>;
   /** How many times longer than usual a fault lasts, and a failed dial waits. */
   readonly slowness: number;
-  /** Faults that are left out, by their number in the run: what shrinking found not to matter. */
+  /** The numbers of the faults to skip. Shrinking a failed seed fills this set with the faults that do not matter. */
   readonly leftOut: ReadonlySet<number>;
   readonly network: Span;
   readonly disk: Span & { readonly maxWritesPerSync: number };
@@ -65,18 +65,18 @@ export interface Plan {
   readonly lateMessages: boolean;
   /** Mean pause of a client between operations. */
   readonly thinkMillis: number;
-  /** Entries added to each batch, at most. */
+  /** The largest number of filler entries that are added to a write. */
   readonly syntheticEntries: number;
   readonly worker: WorkerOptions;
-  /** The election time-out that the scribes are set to, or null: the workers'. */
+  /** The scribes' election timeout. If null, they use that of the workers. */
   readonly scribeTimeoutMillis: number | null;
-  /** The numbers that the first configuration says, or null: majorities. */
+  /** The quorum sizes of the first configuration. If null, quorums are majorities. */
   readonly quorums: Quorums | null;
-  /** Mean milliseconds between changes of the members, or null: they stay as they are. */
+  /** The mean time between membership changes. If null, the members never change. */
   readonly changeMillis: number | null;
 }
 
-/** They make leaders that are cut off or stopped, and scribes that have forgotten what they promised. */
+/** These faults cut off or pause leaders, and make scribes forget the lease that they have promised. */
 const LEASE_FAULTS = ['strand-leader', 'pause-worker', 'crash-scribe', 'reconnect', 'cut-one-way'] as const;
 
 /** Faults of a run in which the members change: few at a time, since each change needs a majority for a while. */
@@ -93,7 +93,7 @@ const CHANGING = [
   'crash-all-scribes',
 ] as const;
 
-/** The same seed as a history of changing members. */
+/** Adapts a plan so that the members keep changing. */
 export function changingMembers(plan: Plan, random: Random): Plan {
   const kinds = random.chance(0.1) ? [] : ['crash-in-change' as const, ...random.subset(CHANGING, 0.3)];
   return {
@@ -105,14 +105,14 @@ export function changingMembers(plan: Plan, random: Random): Plan {
   };
 }
 
-/** The same seed as a history of leaders that hand over; half of them without any other fault. */
+/** Adapts a plan for leadership transfers. Half of the seeds get no other fault. */
 export const changingLeaders = (plan: Plan): Plan => ({
   ...plan,
   workers: 1 + (plan.workers % 4),
   faults: plan.seed % 2 === 0 ? plan.faults : new Map(),
 });
 
-/** The same seed with lease reads, a third of them with the faults that lead to leaders which do not know that they are deposed. */
+/** Adapts a plan for lease reads. A third of the seeds get the faults that depose a leader without its knowledge. */
 export const withLeases = (plan: Plan): Plan => ({
   ...plan,
   workers: Math.max(2, plan.workers),
@@ -120,7 +120,7 @@ export const withLeases = (plan: Plan): Plan => ({
   worker: { ...plan.worker, leaseMillis: plan.worker.electionTimeoutMinMillis },
 });
 
-/** Any numbers that are safe for so many scribes, and a majority's among them. */
+/** Picks random quorum sizes that are safe for this many scribes. They may happen to be majorities. */
 export function someQuorums(scribes: number, random: Random): Quorums {
   const commit = random.integer(1, scribes + 1);
   const vote = random.integer(Math.max(commit, scribes - commit + 1), scribes + 1);
@@ -131,20 +131,20 @@ export function someQuorums(scribes: number, random: Random): Quorums {
 export const withQuorums = (plan: Plan, random: Random): Plan =>
   plan.seed % 5 === 2 ? { ...plan, quorums: someQuorums(plan.scribes, random) } : plan;
 
-/** A seventh of the seeds have disks that are full for a while, among whatever else they have. */
+/** Adds full disks to the faults of every seventh seed. */
 export const withFullDisks = (plan: Plan, random: Random): Plan =>
   plan.seed % 7 === 6
     ? { ...plan, faults: new Map([...plan.faults, ['full-disk', plan.slowness * random.pick([150, 500])]]) }
     : plan;
 
-/** Timers of people who are not in a hurry: between continents, and slower still. Heartbeat, least and most election timeout. */
+/** Slow timers, as between continents. Each row has the heartbeat, and the shortest and longest election timeout. */
 const TIMERS = [
   [500, 2500, 5000],
   [2000, 10_000, 20_000],
   [2000, 10_000, 20_000],
 ] as const;
 
-/** The same seed as a long life: half an hour, little to do, a fault every few minutes that lasts as long as the timers are slow. */
+/** Adapts a plan for a long run: about half an hour with little load, slow timers, and a long fault every few minutes. */
 export function longRun(plan: Plan, random: Random): Plan {
   const [heartbeatMillis, electionTimeoutMinMillis, electionTimeoutMaxMillis] = random.pick(TIMERS);
   const kinds = random.subset(PICKED, 0.5);
@@ -189,7 +189,10 @@ export function makePlan(seed: number, random: Random): Plan {
   };
 }
 
-/** None in a tenth of the seeds, a feud in another tenth; in others one or two kinds with time to unfold, or several at a random pace. */
+/**
+ * A tenth of the seeds get no faults, and another tenth get `FEUD`. The others get either one or two kinds with enough
+ * time to take effect, or several kinds at a random pace.
+ */
 function chooseFaults(random: Random): ReadonlyMap<FaultKind, number> {
   const manner = random.next();
   if (manner < 0.1) return new Map();

@@ -1,15 +1,15 @@
-/** What a failing seed prints: enough to understand it, and the command that repeats it with as few faults as it takes. */
+/** Reports a failing seed: its last events, and a command that repeats the failure with as few faults as possible. */
 
 import { type Cores, realCores } from './cores.ts';
 import { type RunKind, type RunResult, replaySeed, runSeed } from './run.ts';
 import { LEGEND } from './trace.ts';
 
-/** Runs spent on one failure. */
+/** The most runs that are spent on shrinking one failure. */
 const MAX_RUNS = 150;
 
 /**
- * Finds out which faults of a failing seed matter: leaves out as many as it can, first halves, then smaller and smaller
- * parts, as long as the same promise is broken. The numbers of faults that may be left out.
+ * Finds out which faults of a failing seed matter. It leaves out halves of the faults, and then ever smaller parts, as
+ * long as the same invariant still breaks. Returns the numbers of the faults that can be left out.
  */
 function shrink({ seed, kind, violation, faultCount }: RunResult, cores: Cores): ReadonlySet<number> {
   let leftOut: ReadonlySet<number> = new Set();

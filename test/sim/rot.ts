@@ -1,8 +1,10 @@
 /**
- * Disks that rot (R29): batches of a scribe's log can no longer be read back, found when they are read, by scrubbing some time
- * later, or at the next start. Keeps one good copy: nothing rots that no other member can read, so everything can be
- * repaired; and a configuration only where those who can read it could elect a leader, since others do not vote after a start. Has
- * a random number stream of its own: the other faults of a seed stay what they are.
+ * Injects bit rot (R29), which makes batches of a scribe's log unreadable. The scribe finds the damage when it reads or
+ * scrubs the batch, or at its next start.
+ *
+ * All damage stays repairable: a batch rots only if another member can still read it. A configuration rots only if the
+ * scribes that can still read it form a vote quorum, because a scribe that starts without it does not vote. Rot has its
+ * own random stream, so that it does not change the other faults of a seed.
  */
 import type { Configuration } from '../../src/core/types.ts';
 import { Random } from '../../src/tools/stress/random.ts';
@@ -11,12 +13,12 @@ import type { LogNode } from './log-tree.ts';
 import type { ScribeSite } from './scribe-host.ts';
 import type { World } from './world.ts';
 
-/** Apart from the streams of the seed itself. */
+/** Added to the seed, to get a random stream that is independent of the seed's own. */
 const STREAM = 7 * 2 ** 32;
-/** Neighbours that one fault takes, at most. */
+/** The exclusive upper bound on the consecutive batches that one fault damages. */
 const MAX_BATCHES = 4;
 const MAX_SCRUB_MILLIS = 600;
-/** How often it is the newest configuration as well, of which there is little in a log. */
+/** The probability that a fault also damages the newest configuration, which a random choice would rarely hit. */
 const CONFIGURATION_PROBABILITY = 0.1;
 
 export class Rot {
@@ -30,7 +32,7 @@ export class Rot {
     this.#next(this.#random.pick([40, 150, 500]));
   }
 
-  /** No more of it; what is damaged is found soon, and then to be repaired. */
+  /** Stops the rot, and scrubs all damaged batches soon, so that they get repaired. */
   end(): void {
     this.#over = true;
     for (const site of this.#world.scribes) for (const node of site.disk.image.damage) this.#scrub(site, node, 50);
@@ -46,7 +48,7 @@ export class Rot {
     });
   }
 
-  /** Half of the time near the end of the log, where what is lost may not be committed yet. */
+  /** Damages a few batches. Half of the time they are near the end of the log, where they may not be committed yet. */
   #strike(site: ScribeSite, place: number): void {
     const { nodes } = site.disk.image;
     const from = place < 0.5 ? nodes.length - 1 - Math.floor(place * 10) : Math.floor((2 * place - 1) * nodes.length);
@@ -67,7 +69,7 @@ export class Rot {
   #mayRot(site: ScribeSite, node: LogNode): boolean {
     const others = this.#members.filter((other) => other !== site && other.disk.image.reads(node));
     if (this.#world.plan.changeMillis === null) return isEnough(this.#world.members, node, others);
-    // One of them may be on its way out.
+    // Any one of the other scribes may be about to be removed.
     const without = (leaving: ScribeSite): ScribeSite[] => others.filter((other) => other !== leaving);
     return others.length > 0 && others.every((leaving) => isEnough(this.#world.members, node, without(leaving)));
   }
@@ -77,7 +79,7 @@ export class Rot {
   }
 }
 
-/** Whether `readers` are enough to repair `node` from: and if it is a configuration, to elect a leader who does. */
+/** Whether `readers` suffice to repair `node`. For a configuration, they must also form a vote quorum. */
 function isEnough(members: Configuration, node: LogNode, readers: readonly ScribeSite[]): boolean {
   if (node.batch.configuration === undefined) return readers.length > 0;
   return elects(members, (uuid) => readers.some(({ storageUuid }) => storageUuid === uuid));

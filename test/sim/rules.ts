@@ -1,6 +1,7 @@
 /**
- * Promises about the cluster as a whole, over the entire history of a run: one leader per term, every leader has what was
- * chosen before its term, nobody calls committed what the disks do not bear out. Shares no code with the core.
+ * Checks the invariants of the whole cluster over the entire history of a run. Each term has at most one leader. Every
+ * leader holds the entries that were chosen before its term (see ghost.ts). No server calls an entry committed unless
+ * it is chosen. These checks share no code with the core.
  */
 import type { Configuration } from '../../src/core/types.ts';
 import { elects } from './agreement.ts';
@@ -19,7 +20,7 @@ interface Leadership {
 export class Rules {
   readonly ghost: Ghost;
   readonly #leaders = new Map<number, Leadership>();
-  /** Votes said, by term and scribe: to whom, and where the scribe's log ended. */
+  /** The votes that were granted, by term and scribe: to which worker, and where the scribe's log ended. */
   readonly #grants = new Map<number, Map<string, { readonly incarnation: string; readonly tip: LogNode | null }>>();
 
   #isForesworn = false;
@@ -28,7 +29,7 @@ export class Rules {
     this.ghost = ghost;
   }
 
-  /** A quorum of disks went back in time: what was committed is more than anybody can promise to keep, from now on. */
+  /** Switches off the checks of committed entries, because a quorum of disks was rolled back and entries may be lost. */
   foreswear(): void {
     this.#isForesworn = true;
   }
@@ -45,7 +46,7 @@ export class Rules {
     return this.#leaders.get(term);
   }
 
-  /** `inForce`: the configurations by one of which it had to be elected. */
+  /** Records an election. The worker must have a vote quorum in one of the configurations `inForce`. */
   elected(term: number, incarnation: string, inherited: LogNode | null, inForce: readonly Configuration[]): void {
     const other = this.#leaders.get(term);
     demand(
@@ -66,14 +67,14 @@ export class Rules {
     demand(elected, 'leader-without-votes', who);
   }
 
-  /** A leader that was suspended leads on in its term, from where its log ended then (R8). */
+  /** Checks that a leader that resumes its term continues from where its log ended (R8). */
   resumed(term: number, incarnation: string, from: LogNode | null): void {
     const { tip } = this.leads(term, incarnation);
     const who = (): string => `${incarnation} leads on in term ${term} from ${describeId(idOf(from))}`;
     demand(tip === from, 'leader-rewrites-log', who);
   }
 
-  /** A worker acts as the leader of a term: it must be the one. */
+  /** Checks that a worker that acts as the leader of `term` was elected in that term. */
   leads(term: number, incarnation: string): Leadership {
     const leader = this.#leaders.get(term);
     demand(
@@ -100,7 +101,7 @@ export class Rules {
     if (this.ghost.accepted(storageUuid, node, this.#leaders.get(node.term)?.tip ?? node)) this.#completeAll(known);
   }
 
-  /** A leader appended a configuration: what a majority of it holds is chosen from now on. */
+  /** A leader has appended a configuration, under whose quorums further entries may be chosen. */
   reconfigured(leader: Leadership): void {
     const known = this.ghost.nodes.length;
     if (leader.tip !== null && this.ghost.consider(leader.term, leader.tip)) this.#completeAll(known);
@@ -112,7 +113,7 @@ export class Rules {
     }
   }
 
-  /** Leader completeness: what was chosen in an earlier term, up to this place of the committed log, is in the leader's log. */
+  /** Checks Raft's Leader Completeness: the leader has all that earlier terms chose, up to ghost position `newest`. */
   #complete(leader: Leadership, newest: number): void {
     if (this.#isForesworn) return;
     let at = newest;
@@ -126,7 +127,7 @@ export class Rules {
     );
   }
 
-  /** Somebody says that everything up to `index` is committed. */
+  /** Checks a server's statement that the log is committed up to `index`. */
   committed(index: number, who: () => string): void {
     if (this.#isForesworn) return;
     demand(
@@ -136,7 +137,7 @@ export class Rules {
     );
   }
 
-  /** Somebody says that exactly this entry is committed. */
+  /** Checks a server's statement that the entry with this index and term is committed. */
   committedEntry(index: number, term: number, who: () => string): void {
     if (index === 0 || this.#isForesworn) return;
     this.committed(index, who);

@@ -1,5 +1,6 @@
 /**
- * Kinds of runs that add one kind of fault to the usual faults. Each keeps every invariant, and meets what it is there for.
+ * Simulator runs that add one feature or one kind of fault to the usual faults. The tests check that each kind of run
+ * keeps every invariant, and that it reaches the situations for which it exists.
  */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
@@ -9,28 +10,28 @@ import { realCores } from './cores.ts';
 import { checkSeeds, timesReached } from './report.ts';
 import { type RunResult, runSeed } from './run.ts';
 
-// Lease reads among faults, transfers and drifting clocks, with every invariant of the usual runs.
+// Reads under a lease, among faults, leadership transfers and drifting clocks.
 
 const LEASE_SEEDS = 300;
 
-test(`R22 P34: in ${LEASE_SEEDS} seeds with leases on, and clocks that drift as far as is allowed, no read is stale`, () => {
+test(`R22 P34: in ${LEASE_SEEDS} seeds no read under a lease is stale while clocks drift within their bound`, () => {
   const executed = checkSeeds(LEASE_SEEDS, 'leases').reduce((sum, result) => sum + result.executed, 0);
   assert.ok(executed > 50 * LEASE_SEEDS, `only ${executed} operations were answered`);
 });
 
-// Whole clusters whose scribes drop their logs again and again, while everything else goes wrong as usual.
+// Scribes replace their logs by snapshots again and again, among the usual faults.
 
 const SNAPSHOT_SEEDS = 100;
 /** What must have happened for these runs to mean anything. */
 const RARE = ['snapshot beyond the log', 'worker starts from a snapshot', 'worker needs a newer snapshot', 'read gone'];
 
-test(`P20 P37 R24 R25 S49: in ${SNAPSHOT_SEEDS} seeds nothing is lost with the logs that snapshots replace`, () => {
+test(`P20 P37 R24 R25 S49: in ${SNAPSHOT_SEEDS} seeds no entry is lost when snapshots replace the logs`, () => {
   const results = checkSeeds(SNAPSHOT_SEEDS, 'snapshots');
   for (const branch of RARE) assert.ok(timesReached(results, branch) > 0, `no seed met "${branch}"`);
 });
 
-// Clusters on disks that rot, among all other faults: everything is found, repaired from a peer, and nothing lost is
-// counted.
+// Disks rot among the usual faults. All damage must be found and repaired from a peer, and a damaged copy must not
+// count towards a quorum.
 
 const ROT_SEEDS = 100;
 
@@ -41,12 +42,12 @@ describe('disks that rot', () => {
     results.push(...checkSeeds(ROT_SEEDS, 'rot'));
   });
 
-  test('a configuration that cannot be read is met: its scribe votes for nobody until it is repaired', () => {
+  test('the seeds start scribes that cannot read their configuration', () => {
     const times = timesReached(results, 'scribe unsure');
     assert.ok(times > ROT_SEEDS / 10, `scribe unsure: ${times}`);
   });
 
-  test('the seeds are not idle: batches rot, are found, denied to nobody, and repaired', () => {
+  test('the seeds damage batches, find the damage, report it to readers and repair it', () => {
     for (const branch of ['batch rots', 'damage found', 'damage repaired', 'read unknown']) {
       const times = timesReached(results, branch);
       assert.ok(times > ROT_SEEDS, `${branch}: ${times}`);
@@ -54,24 +55,24 @@ describe('disks that rot', () => {
   });
 });
 
-// Clusters that lose every copy of a committed entry: they stop there, say so, and go on when one copy comes back.
+// A cluster that loses every copy of a committed entry must halt at that entry and report it. When one copy comes
+// back, the cluster must repair the other copies and continue.
 
 const HALT_SEEDS = 100;
 
 describe('an entry that no disk can read', () => {
-  test(`R31 S11: ${HALT_SEEDS} clusters halt at it, answer nothing that rests on it, and repair all copies from one`, () => {
+  test(`R31 S11: ${HALT_SEEDS} clusters halt at the entry until one restored copy repairs the others`, () => {
     const repaired = checkSeeds(HALT_SEEDS, 'halt').map(({ reached }) => reached.get('damage repaired') ?? 0);
-    // A single scribe has its copy back and needs no other.
+    // A cluster with a single scribe has no other copy to repair.
     assert.ok(repaired.filter((copies) => copies > 0).length > HALT_SEEDS / 2, `${repaired}`);
   });
 });
 
-// Whole clusters with clients whose first answers are all lost: each call is applied once, and its answers are the
-// same.
+// Clients lose the first answer to every call, and send the call again.
 
 const REPEAT_SEEDS = 60;
 
-/** The invariant that the first seeds break while `change` is made to the table of sessions. */
+/** Returns the first invariant that seeds 1 to 5 break while `change` replaces methods of the session table. */
 function brokenBy(change: Partial<Pick<Sessions, 'begin' | 'applied'>>): string | undefined {
   const { begin, applied } = Sessions.prototype;
   Object.assign(Sessions.prototype, change);
@@ -87,13 +88,16 @@ function brokenBy(change: Partial<Pick<Sessions, 'begin' | 'applied'>>): string 
 }
 
 describe('calls that are sent again', () => {
-  test(`C01: in ${REPEAT_SEEDS} seeds each is applied once and answered alike`, () => {
+  test(`C01: in ${REPEAT_SEEDS} seeds a repeated call is applied once and gets the same answer`, () => {
     const answered = timesReached(checkSeeds(REPEAT_SEEDS, 'repeats'), 'call is answered twice');
     assert.ok(answered > REPEAT_SEEDS / 2, `${answered} seeds had such calls`);
   });
 
-  test('the simulator notices a table that forgets calls, or their answers', () => {
+  test('the simulator catches a session table that forgets calls', () => {
     assert.match(brokenBy({ begin: () => 'apply' }) ?? 'none', /^(?:applied-twice|another-answer)$/);
+  });
+
+  test('the simulator catches a session table that remembers the wrong index for a call', () => {
     const { applied } = Sessions.prototype;
     const elsewhere: Sessions['applied'] = function (this: Sessions, header, firstIndex, ...results) {
       applied.call(this, header, firstIndex + 1, ...results);
@@ -102,9 +106,8 @@ describe('calls that are sent again', () => {
   });
 });
 
-// Long lives: half an hour and more each of a cluster with little to do and a fault now and then, in virtual time, with
-// timers as people set them. What needs hours to go wrong (numbers that only grow, something forgotten at each
-// election) shows here.
+// A long run is about half an hour of virtual time, with little load, rare faults and slow timers. These runs find
+// bugs that take long to show, such as a number that only grows, or something that leaks at each election.
 
 /** Fifty long runs are one day in the life of a cluster. */
 const LONG_RUNS = budget(50, 500);

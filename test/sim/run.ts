@@ -1,6 +1,12 @@
 /**
- * Runs one seed from start to end: first the faults, then healing within fixed bounds (docs/internals/testing/simulator.md). Then
- * everything stops and starts again from the disks alone, and a new worker must rebuild exactly what was acknowledged.
+ * The protocol simulator (docs/internals/testing/simulator.md). It runs the real cores and drivers of a whole cluster in
+ * one thread, with simulated time, network and disks (world.ts). Every choice comes from one seed, so a run can be
+ * repeated exactly. Checkers watch every step and message, and throw a `Violation` when an invariant breaks.
+ *
+ * This file runs one seed, in three phases:
+ * 1. Clients write and read while faults are injected, as the seed's plan says (plan.ts, faults.ts).
+ * 2. The faults end. The cluster must elect a leader, accept a write and converge, each within a fixed time.
+ * 3. Every process is stopped. From the disks alone, a new worker must rebuild the same state.
  */
 
 import { Random } from '../../src/tools/stress/random.ts';
@@ -39,9 +45,9 @@ export interface RunResult {
   readonly executed: number;
   readonly committed: number;
   readonly faults: ReadonlyMap<string, number>;
-  /** The same by where the protocol stood. */
+  /** The number of faults by kind and by stage of the protocol. */
   readonly atlas: ReadonlyMap<string, number>;
-  /** How many faults, with those left out. */
+  /** The number of faults, including those that were left out. */
   readonly faultCount: number;
   /** Changes of the members that were carried out, by kind. */
   readonly changes: ReadonlyMap<string, number>;
@@ -50,7 +56,7 @@ export interface RunResult {
   readonly fingerprint: number;
 }
 
-/** More events than this per simulated millisecond over a whole phase is a storm of messages, not a protocol at work. */
+/** A phase that averages more events than this per simulated millisecond counts as a message storm. */
 const MAX_EVENTS_PER_MILLI = 40;
 
 const ADAPT: Record<RunKind, (plan: Plan, random: Random) => Plan> = {
@@ -65,7 +71,7 @@ const ADAPT: Record<RunKind, (plan: Plan, random: Random) => Plan> = {
   snapshots: (plan) => plan,
 };
 
-/** How often it is looked whether a phase is over. */
+/** How often a phase checks whether it is over. */
 const POLL_EVERY_MILLIS = 1;
 
 class Run {
@@ -123,19 +129,19 @@ class Run {
     world.operations.check(world.rules.ghost.nodes);
   }
 
-  /** Where members or leaders change, or calls come again, scribes drop their logs in every fourth seed. */
+  /** Whether scribes replace their logs by snapshots. Most other kinds of run also do so in every fourth seed. */
   get #takesSnapshots(): boolean {
     const isFourth = this.#kind !== 'faults' && this.#kind !== 'halt' && this.world.plan.seed % 4 === 1;
     return this.#kind === 'snapshots' || isFourth;
   }
 
-  /** Where members or leaders change, the disks of every third seed rot as well. */
+  /** Whether disks rot. Most other kinds of run also have rot in every third seed. */
   get #rots(): boolean {
     const isThird = this.#kind !== 'faults' && this.#kind !== 'halt' && this.world.plan.seed % 3 === 0;
     return this.#kind === 'rot' || isThird;
   }
 
-  /** Everybody must come to what nobody can read, and say so, in as long as electing a leader may take twice. */
+  /** Destroys every copy of an entry. All workers must report the halt within twice the time allowed for an election. */
   #halt(): void {
     const { world } = this;
     const timeout = world.plan.worker.electionTimeoutMaxMillis;
@@ -146,15 +152,18 @@ class Run {
       'halt-not-told',
       () => 'twenty election timeouts',
     );
-    this.#for(5 * timeout, () => !halt.isTold()); // and nothing comes of it
+    this.#for(5 * timeout, () => !halt.isTold()); // The cluster must stay halted.
     halt.end();
-    // All workers are new: applying everything takes its time, which is not healing.
+    // All workers have restarted. The time that they need to apply the log does not count against the bounds of healing.
     const { nodes, tip } = world.rules.ghost;
     const isApplied = (): boolean => world.liveWorkers.some(({ appliedIndex }) => appliedIndex >= tip.lastIndex);
     this.#for(10 * timeout + nodes.length * world.plan.applyMillis, isApplied);
   }
 
-  /** Liveness: a leader within ten election timeouts, a write within five more, one leader change at most, all equal in fifty. */
+  /**
+   * Checks liveness. There must be a leader within ten election timeouts, and a write within five more. Within another
+   * fifty, all servers must have converged, with at most one further change of leader.
+   */
   #heal(clients: Clients): void {
     const { world } = this;
     const timeout = world.plan.worker.electionTimeoutMaxMillis;
@@ -202,7 +211,7 @@ class Run {
     demand(site.process?.state === state, 'state-differs', () => `${operations} operations`);
   }
 
-  /** All disks, logs and applied indexes are equal, and nobody's read is forgotten. */
+  /** Whether all disks, logs and applied indexes are equal, and no read is still open. */
   #converged(): boolean {
     const { world } = this;
     const { lastIndex } = world.rules.ghost.tip;
@@ -228,7 +237,7 @@ class Run {
     return `committed ${rules.ghost.tip.lastIndex}; ${[...disks, ...workers].join(', ')}`;
   }
 
-  /** Let time pass until `done` (true) or for so long (false). */
+  /** Advances time until `done` holds, for at most `millis`. Returns whether `done` holds. */
   #for(millis: number, done: () => boolean): boolean {
     const { schedule } = this.world;
     const until = schedule.now + millis;
@@ -245,9 +254,16 @@ class Run {
 }
 
 /**
- * `faults`: as the plan of the seed has it. `members`: the members change all the time. `transfers`: leadership does. `runs`:
- * half an hour and more of rare faults. `rot`: random faults on disks that rot. `halt`: every
- * copy of an entry is lost, and one comes back. `repeats`: random faults, with calls that are sent again.
+ * The kinds of run. Each has the random faults of its plan, and adds the following:
+ * - `faults`: nothing.
+ * - `members`: the members keep changing.
+ * - `transfers`: the leader keeps transferring its leadership.
+ * - `long`: the run lasts about half an hour, and faults are rare.
+ * - `leases`: leaders answer reads under a lease.
+ * - `rot`: disks rot.
+ * - `halt`: every copy of an entry is lost, and then one copy comes back.
+ * - `repeats`: clients send their calls again.
+ * - `snapshots`: snapshots replace the scribes' logs.
  */
 export const RUN_KINDS = [
   'faults',
@@ -262,7 +278,7 @@ export const RUN_KINDS = [
 ] as const;
 export type RunKind = (typeof RUN_KINDS)[number];
 
-/** Seeds of one kind, for a list that says how each of its bugs is met. */
+/** Returns a function that runs one seed of this kind, for `Mutant.run`. */
 export const seedsOf =
   (kind: RunKind) =>
   (seed: number, cores: Cores): RunResult =>
@@ -313,7 +329,7 @@ export const runSeed = (
   leftOut: ReadonlySet<number> = NONE,
 ): RunResult => runOnce(seed, cores, null, kind, leftOut);
 
-/** The same run again, with its events written down. */
+/** Runs a seed like `runSeed`, and also returns the last `limit` lines of its trace. */
 export function replaySeed(
   seed: number,
   cores: Cores,

@@ -1,4 +1,7 @@
-/** One situation played on a world of its own: what came of it, or which invariant it broke, and the last events. */
+/**
+ * Helpers for scripted scenarios. A scene is one script that is played in a new world. Its result is the script's outcome
+ * or the invariant that broke, together with the last events.
+ */
 import type { Cores } from './cores.ts';
 import type { Plan } from './plan.ts';
 import { Trace } from './trace.ts';
@@ -38,14 +41,14 @@ export const outcomesOf = <Outcome>(seeds: number, play: (seed: number) => Scene
     return outcome as Outcome;
   });
 
-/** Lets time pass until `done`, or for so long. Returns whether it is done. */
+/** Advances time until `done` holds, for at most `millis`. Returns whether `done` holds. */
 export function pass({ schedule }: World, millis: number, done: () => boolean = () => false): boolean {
   const until = schedule.now + millis;
   while (!done() && schedule.runNext(until));
   return done();
 }
 
-/** Few scribes and workers without faults, on a quick network and quick disks. */
+/** Adapts a plan to three scribes, no faults, a fast network and fast disks, and then applies the given changes. */
 export const calm =
   (changes: Partial<Omit<Plan, 'worker'>>, worker: Partial<Plan['worker']> = {}) =>
   (plan: Plan): Plan => ({
@@ -59,7 +62,7 @@ export const calm =
     worker: { ...plan.worker, maxFedLearners: 64, maxUnappliedBytes: 1 << 20, ...worker },
   });
 
-/** For scenes that measure time: it also has no drift, stragglers or synthetic load, and disks that are all alike. */
+/** Like `calm`, for scenes that measure time: no clients, clock drift, late messages or filler entries, and fixed disks. */
 export const even: typeof calm = (changes, worker) =>
   calm(
     {

@@ -1,6 +1,6 @@
 /**
- * Virtual time: a heap of things to do, ordered by time and, at one time, by when they were asked for. Nothing else in the
- * simulator decides order, so a seed always replays.
+ * Virtual time: a heap of callbacks, ordered by their time and then by the order in which they were scheduled. Nothing
+ * else in the simulator decides the order of events, so a seed always gives the same run.
  */
 
 interface Item {
@@ -40,7 +40,7 @@ export class Schedule {
     this.at(this.now + delay, run);
   }
 
-  /** Run the next thing, or answer false when it lies at or after `until` (time then stands at `until`). */
+  /** Runs the next callback if it is due before `until`. Otherwise advances the time to `until` and returns false. */
   runNext(until: number): boolean {
     const first = this.#heap[0];
     if (first === undefined || first.at >= until) {

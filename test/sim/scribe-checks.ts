@@ -1,6 +1,6 @@
 /**
- * What a scribe may say and write, checked against its disk and against the log it was told to keep. Nothing here asks the
- * machine what it believes, except to compare its public state with the records it wrote.
+ * Checks every message and record of a scribe against its disk and against its leader's log. The checks do not trust the
+ * scribe's core. They read its public state mainly to compare that state with the records that it wrote.
  */
 import type { Persist } from '../../src/core/effects.ts';
 import type { AppendReply, Message, PeerKey, ProbeReply, Read, ReadReply, VoteReply } from '../../src/core/messages.ts';
@@ -21,7 +21,7 @@ export class ScribeChecks {
   readonly #written: Image;
   /** The tail each candidate asked a vote with, by peer and term. */
   readonly #asked = new Map<string, EntryId>();
-  /** Damage that the machine was told of. */
+  /** The damage that was reported to the core. */
   readonly #found = new Set<LogNode>();
   /** Configurations that could not be read when the process started, and not since (R29). */
   readonly #unread: Set<LogNode>;
@@ -47,7 +47,7 @@ export class ScribeChecks {
     return this.#written.at(node.firstIndex) === node;
   }
 
-  /** The machine hears that the batch at `index` can not be read back. */
+  /** The core learns that the batch at `index` cannot be read. */
   damaged(index: number): void {
     if (index <= idOf(this.#written.base).index) return; // a snapshot stands for it now
     const node = this.#written.at(index);
@@ -55,7 +55,7 @@ export class ScribeChecks {
     this.#found.add(node);
   }
 
-  /** R29: a batch is repaired with the very one that stood there. */
+  /** R29: a damaged batch may be replaced only by a copy of the same batch. */
   repairing(batch: Batch): LogNode {
     const node = this.#world.tree.find(batch, `to repair ${this.#name}`);
     demand(this.holds(node), 'repair-of-another-entry', () => `${this.#name} would put ${describeId(idOf(node))}`);
@@ -78,7 +78,7 @@ export class ScribeChecks {
     this.#written.replay(record);
     if (record.node === null) return;
     this.#unread.delete(record.node);
-    this.#found.delete(record.node); // of a copy that was cut off before
+    this.#found.delete(record.node); // The damage was in an earlier copy, which has been truncated.
   }
 
   #checkWrite(persist: Persist, node: LogNode | null): void {
@@ -109,7 +109,7 @@ export class ScribeChecks {
     if (persist.kind === 'commitHint') this.#committed(persist.commit);
   }
 
-  /** A log that does not hold the end of the snapshot is cut, before all of it is dropped. */
+  /** Whether a snapshot is replacing a log that lacks its last entry. Such a log is truncated before it is dropped. */
   #isReplaced(): boolean {
     const { nodes, snapshot } = this.#written;
     return snapshot !== null && !nodes.includes(snapshot.node) && idOf(this.#written.base).index < snapshot.id.index;
@@ -141,7 +141,10 @@ export class ScribeChecks {
     }
   }
 
-  /** R1, R3, R4: one vote a term, durable before it is said, for a log no shorter than what is on or on its way to the disk. */
+  /**
+   * R1, R3, R4: a scribe votes once in a term, and makes the vote durable before it sends it. The candidate's log must not
+   * be behind the scribe's, including the entries that are still being written.
+   */
   #vote(to: PeerKey, reply: VoteReply): void {
     const { hardState, tip } = this.#image;
     demand(
@@ -180,7 +183,7 @@ export class ScribeChecks {
     demand(!draining || this.#leads(reply.requestTerm), 'vote-before-drain', () => tails);
   }
 
-  /** R3, R4, R14: only what is on the disk and in that leader's log, and nothing for a leader of a lower term. */
+  /** R3, R4, R14: a scribe acknowledges only durable entries of that leader's log, and never to a leader of an older term. */
   #acknowledgement(to: PeerKey, reply: AppendReply): void {
     const { hardState } = this.#image;
     demand(
@@ -213,7 +216,7 @@ export class ScribeChecks {
     this.#notAboveDamage(durable);
   }
 
-  /** R29: a copy that is lost here is not counted, unless it is known to be committed and has been counted before. */
+  /** R29: a scribe does not acknowledge a damaged batch, unless it knows that the batch is already committed. */
   #notAboveDamage({ index }: EntryId): void {
     const { commit } = this.#core;
     for (const node of this.#found) {
@@ -223,7 +226,7 @@ export class ScribeChecks {
     }
   }
 
-  /** R29: what is here, readable or not, is never denied. */
+  /** R29: a scribe never denies having an entry of its log, even if it cannot read the entry. */
   #deniesNothing({ prev, asOf }: Read, { outcome, batches }: ReadReply): void {
     const last = Math.min(this.#core.durableTail.index, asOf?.index ?? Number.POSITIVE_INFINITY);
     if (prev.index >= last || !this.#written.holds(prev)) return;
@@ -236,14 +239,14 @@ export class ScribeChecks {
     demand(!denied, 'unknown-denied', () => `${this.#name} says ${outcome} after ${describeId(prev)}`);
   }
 
-  /** R29: what it calls unknown is damage that was found here; a worker may halt for it (R31). */
+  /** R29: a scribe answers `unknown` only for damage that it has found, since a worker may halt on that answer (R31). */
   #cannotRead(index: number): void {
     const node = this.#written.at(index);
     const isFound = node !== undefined && this.#found.has(node);
     demand(isFound, 'unknown-without-damage', () => `${this.#name} of ${index}`);
   }
 
-  /** Some configuration of the leader's log calls it one that catches up. */
+  /** Whether some configuration in the leader's log lists this scribe in the target of a change. */
   #isNonVoter(tip: LogNode | null): boolean {
     if (tip === null) return false;
     const all = configurationsSince(this.#world.rules.ghost.nodes[0] as LogNode, tip);
@@ -255,7 +258,7 @@ export class ScribeChecks {
     this.#committed(reply.commit);
   }
 
-  /** R6: durable batches only, each under the one before, the first the one that goes on from what was asked. */
+  /** R6: a read returns only durable, consecutive batches, and the first batch continues from the requested entry. */
   #readReply(to: PeerKey, reply: ReadReply): void {
     this.#committed(reply.commit);
     const read = this.#reads.get(`${to} ${reply.request}`);
@@ -279,7 +282,7 @@ export class ScribeChecks {
     }
   }
 
-  /** After every step: what the machine shows is what its records say. */
+  /** Checks after every step that the core's public state matches the records that it has written. */
   stepped(): void {
     const { hardState, tail, durableTail, commit } = this.#core;
     const written = this.#written;
@@ -314,7 +317,7 @@ export class ScribeChecks {
   }
 }
 
-/** Whether the batch holds the entry after `prev`, in a log that has `prev`: batches are never cut, so it may begin before. */
+/** Whether the batch holds the entry after `prev`, in a log that has `prev`. A batch is never split, so it may hold `prev`. */
 const goesOnFrom = (prev: EntryId, { firstIndex, lastIndex, term, previous }: LogNode): boolean =>
   firstIndex === prev.index + 1
     ? sameId(idOf(previous), prev)

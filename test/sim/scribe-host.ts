@@ -1,6 +1,6 @@
 /**
- * A scribe's process: the shipped driver on a simulated disk that outlives it, with simulated links and time. What is
- * simulated here are its surroundings alone: how long a write takes, what a crash keeps, which damage is found when.
+ * A simulated scribe process. It runs the real driver and core, on a simulated disk that outlives the process. Only the
+ * surroundings are simulated: links, time, how long a write takes, what a crash keeps, and when damage is found.
  */
 import type { Persist, ReadLog, ScribeEffects, ScribeEvent } from '../../src/core/effects.ts';
 import type { Message, PeerKey } from '../../src/core/messages.ts';
@@ -25,18 +25,18 @@ export interface ScribeSite {
   process: ScribeHost | null;
   /** A blank disk under the storage uuid of a lost one: it must never count (R26). */
   readonly isAmnesiac: boolean;
-  /** Its disk is lost, or it was taken away: never started again. */
+  /** The scribe is never started again, because its disk is lost or it was removed. */
   gone: boolean;
 }
 
-/** The slowest a slow disk gets. */
+/** The longest delay of a slow disk. */
 const MAX_DISK_MILLIS = 300;
 
 /** Numbers the records and repairs that a scribe's disk takes, and says up to which number all of them are durable. */
 class WriteSequences {
   /** The last write sequence number up to which everything is durable. */
   through = 0;
-  /** Those after `through`, oldest first. `record` is null for a repair. */
+  /** The writes after `through`, oldest first. `record` is null for a repair. */
   #open: { readonly record: number | null; isDone: boolean }[] = [];
 
   take(record: number | null): number {
@@ -69,12 +69,12 @@ export class ScribeHost extends Host implements LogStore {
   readonly #place: ScribeSite;
   readonly #driver: ScribeDriver;
   readonly #checks: ScribeChecks;
-  /** Records that the machine made and the disk has not taken yet. */
+  /** The records that the core has produced and the disk has not taken yet. */
   readonly #made = new Map<Persist, DiskRecord>();
   readonly #writeSequences = new WriteSequences();
   #records = 0;
   #reportedAt = 0;
-  /** Events that the machine was given; the last of them is still being carried out. */
+  /** The number of events that the core has been given. */
   #heard = 0;
   #isStepping = false;
 
@@ -147,7 +147,7 @@ export class ScribeHost extends Host implements LogStore {
     super.settle();
   }
 
-  /** Lets the checks see everything that the machine hears and answers, in the order in which it does. */
+  /** Wraps the core's `step`, so that the checks see every event and its effects in order. */
   #watch(core: ScribeCore): void {
     const step = core.step.bind(core);
     core.step = (event, now) => {
@@ -215,7 +215,7 @@ export class ScribeHost extends Host implements LogStore {
     return this.#writeSequences.take(record.number);
   }
 
-  /** A moved batch in the place of a damaged one; it counts when it is durable, and a crash before that loses it. */
+  /** Writes a good copy in the place of a damaged batch. The repair counts only once it is durable. */
   repair(batch: Batch): number {
     const node = this.#checks.repairing(batch);
     const later = (run: () => void): void =>
@@ -264,7 +264,7 @@ export class ScribeHost extends Host implements LogStore {
     return this.#disk.stats();
   }
 
-  /** A worker stores a snapshot here. A disk that is no member's takes none, as it takes no log entries (R26). */
+  /** Stores a worker's snapshot. A scribe that is not a member refuses snapshots, as it refuses entries (R26). */
   store(snapshot: Snapshot): void {
     this.world.schedule.after(this.#diskDelay(), () =>
       this.whenRunning(() => {
@@ -289,7 +289,7 @@ export class ScribeHost extends Host implements LogStore {
     });
   }
 
-  /** The driver hears of damage a turn after it was found (R29). */
+  /** Reports newly found damage to the driver (R29). */
   #hearOfDamage(): void {
     for (const node of this.#disk.takeFound()) {
       this.world.reach('damage found');
@@ -298,7 +298,7 @@ export class ScribeHost extends Host implements LogStore {
     }
   }
 
-  /** Its disk has room again, for what waits behind the end of the last segment as well. */
+  /** The disk has room again, so the records that were waiting for room can be written. */
   spaceAgain(): void {
     this.#flush();
   }
@@ -336,7 +336,7 @@ export class ScribeHost extends Host implements LogStore {
   }
 
   readonly #replayed = ({ node }: DiskRecord): void => {
-    // Accepted, not merely copied: the disk's own term stood at the entry's term when it was appended.
+    // An entry counts as accepted only if the disk's term was the entry's term when it was appended (see ghost.ts).
     if (node !== null && node.term === this.#disk.image.hardState.term) {
       this.world.rules.accepted(this.#place.storageUuid, node);
     }

@@ -1,7 +1,7 @@
 /**
- * Whole clusters in virtual time, thousands of seeds of them: faults, healing within bounds, and a scan of what was promised.
- * Covers of the catalogue, by the kinds of fault a seed may pick: P01–P03, P05–P08, P10–P15, P18–P20, P22–P25, P30, P32–P34,
- * P36, S23, S27, S44–S45.
+ * The simulator's main test: thousands of seeds with random faults (run.ts explains a run). The faults that a seed may
+ * pick cover these labels of docs/internals/rules.md: P01–P03, P05–P08, P10–P15, P18–P20, P22–P25, P30, P32–P34, P36,
+ * S23, S27, S44–S45.
  */
 
 import assert from 'node:assert/strict';
@@ -16,7 +16,7 @@ import { type RunResult, runSeed } from './run.ts';
 
 const SEEDS = 3700;
 
-/** Branches that matter and are not taken by a cluster in peace. */
+/** Important branches that a cluster without faults does not take. */
 const RARE = [
   'crash with writes in flight',
   'append conflict',
@@ -40,18 +40,27 @@ const RARE = [
 
 describe('simulator', () => {
   const results: RunResult[] = [];
+  const sum = (of: (result: RunResult) => number): number => results.reduce((total, result) => total + of(result), 0);
 
   test(`P06 P13 P23 P30 P32 P34 S23 S27 S44 S45: ${SEEDS} seeds keep every invariant`, () => {
     results.push(...checkSeeds(SEEDS));
   });
 
-  test('the seeds are not idle: every kind of fault happened, leaders changed, clients were served', (context) => {
-    const sum = (of: (result: RunResult) => number): number => results.reduce((total, result) => total + of(result), 0);
+  test('the seeds inject every kind of fault many times', () => {
     for (const kind of FAULT_KINDS)
       assert.ok(sum(({ faults }) => faults.get(kind) ?? 0) > SEEDS / 4, `too few of ${kind}`);
+  });
+
+  test('the seeds elect more than three leaders each on average', () => {
     assert.ok(sum(({ elections }) => elections) > 3 * SEEDS, 'elections');
-    assert.ok(sum(({ executed }) => executed) > 50 * SEEDS, 'operations executed');
+  });
+
+  test('some seeds run without any fault', () => {
     assert.ok(results.filter(({ faults }) => faults.size === 0).length > SEEDS / 20, 'seeds without faults');
+  });
+
+  test('the seeds execute more than fifty client operations each on average', (context) => {
+    assert.ok(sum(({ executed }) => executed) > 50 * SEEDS, 'operations executed');
     context.diagnostic(
       `${sum(({ events }) => events)} events, ${Math.round(sum(({ simulatedMillis }) => simulatedMillis) / 1000)} s simulated`,
     );
@@ -65,7 +74,7 @@ describe('simulator', () => {
       );
   });
 
-  test('the atlas of faults has no white spot: every kind happened at every point of the protocol', (context) => {
+  test('every kind of fault happens at every stage of the protocol', (context) => {
     const atlas = new Map<string, number>();
     for (const result of results)
       for (const [place, times] of result.atlas) atlas.set(place, (atlas.get(place) ?? 0) + times);
@@ -75,14 +84,14 @@ describe('simulator', () => {
     context.diagnostic(`rarest: ${rarest.map((place) => `${place} ${atlas.get(place)}`).join(', ')}`);
   });
 
-  test('one seed in a hundred, run again, is the same', () => {
+  test('every hundredth seed gives the same result when it is run again', () => {
     for (let seed = 1; seed <= SEEDS; seed += 100) {
       const again = runSeed(seed, realCores);
       assert.deepEqual(again, results[seed - 1], `seed ${seed}`);
     }
   });
 
-  test('further seeds keep them too: in a soak fresh ones, for as long as it lasts', (context) => {
+  test('further seeds keep every invariant, for as long as a soak lasts', (context) => {
     const end = performance.now() + SOAK_MINUTES * 60_000;
     const first = SEEDS + budget(1, randomInt(2 ** 40));
     let seed = first;

@@ -1,7 +1,6 @@
 /**
- * Snapshots in virtual time. Now and then a state machine's state is kept, with the entry up to which it was applied, and stored on
- * the scribes one after the other. Each of them then drops its log up to there, so laggards, non-voters and new workers
- * need the snapshot.
+ * Takes snapshots during a run. Now and then the state of a random worker is saved and offered to the scribes. Each
+ * scribe then drops its log up to the snapshot, so that lagging servers, non-voters and new workers need the snapshot.
  */
 import type { SnapshotBase } from '../../src/core/types.ts';
 import type { Random } from '../../src/tools/stress/random.ts';

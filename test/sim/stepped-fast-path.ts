@@ -1,4 +1,7 @@
-/** The shipped C++ rule of the fast path without its thread (native/link/fast_path_thread.cc): the caller says when. */
+/**
+ * Runs the real C++ logic of the fast path without its thread (native/link/fast_path_thread.cc). The caller supplies the
+ * time and the events.
+ */
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { isScriptoriumError } from '../../src/base/errors.ts';
@@ -21,7 +24,7 @@ interface Rule {
   report(nowMillis: number): FastPathProgress;
 }
 
-/** The variable names a mutant (test/native/mutants.test.ts). */
+/** test/native/mutants.test.ts sets the environment variable to load a mutant of the addon. */
 const ADDON = process.env.FAST_PATH_RULE ?? join(ROOT, 'build', 'sim', 'engine.node');
 
 const { FastPathRule } = createRequire(import.meta.url)(ADDON) as {
@@ -61,7 +64,7 @@ export class SteppedFastPath {
     return progress;
   }
 
-  /** Offers a frame of the lent link. False: it is for the event loop, and the grant is handed back. */
+  /** Offers a frame of the lent link. If the fast path refuses the frame, this hands the grant back and returns false. */
   takes(frame: Uint8Array): boolean {
     const granted = this.#granted;
     if (granted?.rule.take(granted.effects, frame, this.#now()) === true) return true;

@@ -1,4 +1,4 @@
-/** One line per event: what a failing seed prints. */
+/** The trace that a failing seed prints, with one line for each event. */
 import type { Message } from '../../src/core/messages.ts';
 import type { LoggedConfiguration, Voters } from '../../src/core/types.ts';
 import { describeId } from './log-tree.ts';
@@ -6,7 +6,7 @@ import { describeId } from './log-tree.ts';
 export const LEGEND = `legend: time in ms · a, b, … scribes · w0, w1, … workers (…:xxxx an incarnation) · x <- y: x receives from y
         T term · i@t the entry with index i and term t · +n batches carried`;
 
-/** `7@3 a b c (c1 v3), out b c d`: the entry, who votes and by which numbers if not majorities, and what else stands in it. */
+/** For example `7@3 a b c (c1 v3), out b c d`: the entry, the voters, any explicit quorum sizes, and the outgoing voters. */
 function describeConfiguration({ id, configuration: { outgoing, target, ...now } }: LoggedConfiguration): string {
   const names = ({ scribes, quorums }: Voters): string =>
     [...scribes.map(({ scribeId }) => scribeId), ...(quorums ? [`(c${quorums.commit} v${quorums.vote})`] : [])].join(
@@ -68,7 +68,7 @@ export function describeMessage(message: Message): string {
   }
 }
 
-/** The last lines of a run. Lines are built only in a run that is watched. */
+/** Keeps the last lines of a run. A run without a `Trace` does not build the lines at all. */
 export class Trace {
   readonly #lines: string[] = [];
   readonly #limit: number;

@@ -1,6 +1,6 @@
 /**
- * P38: leadership is handed over again and again, among faults and without, to workers that are there and to some that are
- * paused, cut off or dead. Every transfer ends within an election timeout: somebody else leads, or the old leader goes on.
+ * P38: asks the leader again and again to transfer its leadership, sometimes to a worker that is paused or cut off. Every
+ * transfer must end within an election timeout: either another worker leads, or the old leader continues.
  */
 import type { Random } from '../../src/tools/stress/random.ts';
 import { demand } from './violation.ts';
@@ -42,7 +42,7 @@ export class Transfers {
     const request = ++this.#asked;
     leader.transfer(request, to?.incarnation ?? null);
     this.#world.reach('transfer asked');
-    // No fault may excuse a leader that gives nothing away and takes nothing in; only a pause stops its clock.
+    // A leader must end the transfer in time under any fault. The only exception is a pause of the leader itself.
     const { electionTimeoutMinMillis, heartbeatMillis } = this.#world.plan.worker;
     const timeout = (electionTimeoutMinMillis + heartbeatMillis) * (1 + 2 * this.#world.plan.clockDrift);
     let wasPaused = false;
@@ -63,7 +63,7 @@ export class Transfers {
     });
   }
 
-  /** The one to take over is stopped, cut off or far behind. */
+  /** Pauses the target of the transfer, or cuts it off from the leader or the scribes. */
   #hinder(leader: WorkerHost, to: WorkerHost): void {
     const until = this.#random.integer(20, 600);
     if (this.#random.chance(0.5)) {

@@ -1,6 +1,6 @@
 /**
- * What a worker may say, hold and apply: it leads only a term that is its own, its log is one some leader built, it sends
- * only its own log, and it hands out exactly the committed log, in order, once.
+ * Checks every step and message of a worker. A worker leads only in a term in which it was elected. Its log is a log that
+ * some leader built, and it sends only that log. It applies exactly the committed entries, in order and once each.
  */
 import type { WorkerEffects } from '../../src/core/effects.ts';
 import type { Append, Message } from '../../src/core/messages.ts';
@@ -13,7 +13,7 @@ import { demand } from './violation.ts';
 import type { WorkerHost } from './worker-host.ts';
 import type { World } from './world.ts';
 
-/** What the runtime follows through `changed`: it would miss a change that is not announced. */
+/** The state that the driver looks at only when the effects say `changed`. It would miss an unannounced change. */
 interface Announced {
   readonly role: string;
   readonly term: number;
@@ -50,7 +50,7 @@ export class WorkerChecks {
     this.#announced = this.#announcement();
   }
 
-  /** `before` is the tail before the step; a `proposed` batch was handed in by it. */
+  /** Checks one step of the core. `before` is the tail before the step. `proposed` is the step's proposal, if any. */
   stepped(
     effects: WorkerEffects,
     before: EntryId,
@@ -79,14 +79,14 @@ export class WorkerChecks {
     this.#announces(effects.changed);
   }
 
-  /** The no-op that opens a term, or a configuration, encoded as the driver does: each is the only entry of its batch. */
+  /** Records the no-op or configuration that the core has appended by itself. Each is a batch with one entry. */
   #appendsItself(before: EntryId): void {
     const { tail, term, timestampMillis, configuration } = this.#core;
     for (let firstIndex = before.index + 1; firstIndex <= tail.index; firstIndex++) {
       const place = { term, firstIndex, timestampMillis };
       if (configuration.id.index !== firstIndex) this.#opensTerm(encodeNoopBatch(place), before);
       else {
-        this.#isSafe(configuration.configuration); // first, for the encoder refuses quorums that are not
+        this.#isSafe(configuration.configuration); // This comes first, because the encoder refuses unsafe quorums.
         this.#reconfigures(encodeConfigurationBatch(place, configuration.configuration));
       }
     }
@@ -104,7 +104,7 @@ export class WorkerChecks {
     this.#grows(noop, before, []);
   }
 
-  /** One change at a time, each step after the one before is committed, the first after the term's no-op (Raft §6). */
+  /** A leader may append a configuration only when the previous one and its term's no-op are committed (Raft §6). */
   #reconfigures(batch: Batch): void {
     const leader = this.#world.rules.leads(batch.term, this.#incarnation);
     const before = leader.tip?.configured ?? null;
@@ -139,7 +139,7 @@ export class WorkerChecks {
     return tip;
   }
 
-  /** In order, once, and only what the disks say is committed (R17). */
+  /** Checks that the core hands out only chosen batches for applying, in order and once each (R17). */
   #handsOut({ commits, truncatedFrom }: WorkerEffects): void {
     const { commit } = this.#core;
     const handed = idOf(this.#handedOut).index;
@@ -206,7 +206,7 @@ export class WorkerChecks {
     }
   }
 
-  /** A leader sends pieces of its own log, each under the one before, and a commit index the disks bear out. */
+  /** A leader sends only consecutive batches of its own log, and a commit index that is really chosen. */
   #append(message: Append): void {
     const leader = this.#world.rules.leads(message.term, this.#incarnation);
     this.#world.rules.committed(message.commit, () => this.#name);

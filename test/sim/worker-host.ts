@@ -1,6 +1,6 @@
 /**
- * A worker's process: the shipped driver, with simulated links, time and state machine thread. Clients' operations go
- * through the driver as commands and queries. Everything in the process dies with it.
+ * A simulated worker process. It runs the real driver and core, with simulated links, time and state machine thread. The
+ * clients' operations go through the driver as commands and queries. Nothing in the process survives a crash.
  */
 
 import { silentLogger } from '../../src/base/log.ts';
@@ -32,9 +32,10 @@ import { demand, Violation } from './violation.ts';
 import { WorkerChecks } from './worker-checks.ts';
 import type { World } from './world.ts';
 
-// R31: a worker says that it is halted only at an entry of which, since it stands for leader, a scribe has said that it
-// cannot read it; and that its log lacks what is committed only where disks have lost it.
-
+/**
+ * R31: a candidate may halt at an entry only if a scribe has told it that the entry is unreadable. A worker may report a
+ * missing committed entry only if a quorum of disks has really lost entries.
+ */
 class HaltChecks {
   readonly #world: World;
   readonly #name: string;
@@ -76,26 +77,27 @@ class HaltChecks {
   }
 }
 
-// The clock on the wall of a worker's machine, as wrong as one can be (P34): in every other seed it jumps now and then,
-// by up to ten years either way. It may be logged and must decide nothing. Has a random number stream of its own.
-
-/** Apart from the streams of the seed itself. */
+/** Added to the seed, to get a random stream that is independent of the seed's own. */
 const STREAM = 11 * 2 ** 32;
 const NOW_MILLIS = 1_795_000_000_000;
 const DECADE_MILLIS = 3_156e8;
 
+/**
+ * A worker's wall clock, made as wrong as possible (P34). In every other seed it sometimes jumps by up to ten years in
+ * either direction. The protocol may log this time, but must not decide anything by it.
+ */
 class WallClock {
   readonly #random: Random;
   readonly #jumps: boolean;
   #offset = NOW_MILLIS;
 
-  /** `incarnation`: of the process that reads it. */
+  /** `incarnation` identifies the process that reads the clock. */
   constructor(seed: number, incarnation: string) {
     this.#random = new Random(STREAM + seed + Number.parseInt(incarnation.slice(0, 6), 16));
     this.#jumps = seed % 2 === 0;
   }
 
-  /** `elapsed`: milliseconds on a clock that is right. */
+  /** `elapsed` is the time on the process's monotonic clock, in milliseconds. */
   read(elapsed: number, jumped: () => void): number {
     if (this.#jumps && this.#random.chance(0.05)) {
       this.#offset = NOW_MILLIS + Math.floor((2 * this.#random.next() - 1) * DECADE_MILLIS);
@@ -105,7 +107,7 @@ class WallClock {
   }
 }
 
-/** A batch is full after a few commands, so that several travel at a time. It grows to its largest size under a small load. */
+/** Tiny limits, so that even a small load grows batches to their largest size and keeps several in flight. */
 const PROPOSAL_LIMITS = {
   baseBatchBytes: 40,
   maxBatchBytes: 60,
@@ -113,7 +115,7 @@ const PROPOSAL_LIMITS = {
   maxBatchesInFlight: 8,
   maxQueuedBytes: 1 << 20,
 };
-/** How long a call may wait for an election; half of the calls do not. */
+/** How long a call may wait for an election. Half of the writes do not wait at all. */
 const TIMEOUT_MILLIS = 1000;
 
 export interface WorkerStart {
@@ -129,9 +131,9 @@ export interface WorkerStart {
 export class WorkerHost extends Host {
   readonly incarnation: string;
   readonly thread: SimulatedThread;
-  /** What the machine raised in this process's life. */
+  /** The anomalies that the core has reported since the process started. */
   readonly anomalies: Anomaly[] = [];
-  /** How the transfers it was asked for ended. */
+  /** The outcomes of the leadership transfers that this worker was asked for. */
   readonly transfers: TransferAnswer[] = [];
   readonly #driver: WorkerDriver;
   readonly #checks: WorkerChecks;
@@ -216,7 +218,7 @@ export class WorkerHost extends Host {
     return [...this.#open].filter(({ kind }) => kind === 'read').length;
   }
 
-  /** A client's write, sometimes in company: a proposal may have several entries. */
+  /** Proposes a client's write, sometimes with filler entries, so that proposals have several entries. */
   submit(operation: Operation): void {
     this.whenRunning(() => {
       const syntheticEntries = this.random.integer(0, this.world.plan.syntheticEntries + 1);
@@ -284,7 +286,7 @@ export class WorkerHost extends Host {
     this.world.operations.executedAt(operation, settlement.firstIndex);
   }
 
-  /** An operator's wish that another worker lead. */
+  /** Asks this worker to transfer its leadership. */
   transfer(request: number, to: string | null): void {
     this.whenRunning(() => {
       this.world.trace(() => `${this.site} is asked to hand over to ${to?.slice(0, 4) ?? 'anybody'}`);
@@ -292,7 +294,7 @@ export class WorkerHost extends Host {
     });
   }
 
-  /** An operator's wish; a dead process never answers. */
+  /** Asks this worker for a membership change. A dead process never answers. */
   changeMembers(request: number, change: MembershipChange, answered: (answer: ChangeAnswer) => void): void {
     this.whenRunning(() => {
       this.#changes.set(request, answered);
@@ -313,7 +315,7 @@ export class WorkerHost extends Host {
     this.settle();
   }
 
-  /** Lets the checks see everything that the machine hears and answers, in the order in which it does. */
+  /** Wraps the core's `step`, so that the checks see every event and its effects in order. */
   #watch(core: WorkerCore): void {
     const step = core.step.bind(core);
     core.step = (event, now) => {
@@ -368,7 +370,7 @@ export class WorkerHost extends Host {
     return this.links.has(to);
   }
 
-  /** The state machine's thread takes its time, and answers in the order in which it was asked. */
+  /** Calls `run` after the delay of the state machine's thread. The thread answers in the order of the requests. */
   #whenApplied(run: () => void): void {
     const { schedule } = this.world;
     this.#answersAt = Math.max(this.#answersAt, schedule.now + this.random.skewed(0, this.world.plan.applyMillis));
@@ -381,7 +383,7 @@ export class WorkerHost extends Host {
   }
   #answersAt = 0;
 
-  /** The product's promise, at the moment it is made: acknowledged means durable on a commit quorum of disks. */
+  /** Checks the product's main promise when a write is acknowledged: the write is durable on a commit quorum of disks. */
   #durableOnQuorum(index: number): void {
     const { scribes, rules } = this.world;
     if (rules.isForesworn) return;

@@ -1,6 +1,6 @@
 /**
- * Everything one seed's run consists of: virtual time, the network, the scribes with their disks, the workers, what is known
- * to be committed, and what clients were told. Phases and faults act on it from outside.
+ * The state of one simulated run: virtual time, the network, the scribes with their disks, the workers, the committed
+ * log, and the answers that clients got. The phases of run.ts, the faults and the scenarios act on it from outside.
  */
 
 import type { Message, PeerKey } from '../../src/core/messages.ts';
@@ -28,7 +28,7 @@ const RESTART_MILLIS = 5;
 export interface WorkerSite {
   readonly workerId: string;
   process: WorkerHost | null;
-  /** An older process under the same id that somebody took for dead. */
+  /** An older process with the same id, which was taken for dead and still runs. */
   duplicate: WorkerHost | null;
 }
 
@@ -41,7 +41,7 @@ export class World {
   readonly tree = new LogTree();
   readonly rules: Rules;
   readonly operations = new Operations();
-  /** All there ever were. */
+  /** Every scribe of the run, including those that were removed. */
   readonly scribes: ScribeSite[];
   readonly workers: readonly WorkerSite[];
   /** How often each rare branch was reached. */
@@ -91,7 +91,7 @@ export class World {
     }));
   }
 
-  /** A disk that holds this and nothing else. */
+  /** Returns a new disk that holds `image`. */
   newDisk(image: Image, scribeId: string, storageUuid: string): ScribeDisk {
     return this.cores.newDisk?.(image, this.tree, scribeId, storageUuid) ?? new Disk(image);
   }
@@ -120,14 +120,14 @@ export class World {
     return includes(this.members, storageUuid);
   }
 
-  /** What a new worker is told of the scribes: the newest committed configuration, or now and then the one before (R28). */
+  /** The scribes that a new worker is given: the newest committed configuration, or sometimes the previous one (R28). */
   #contact(): LoggedConfiguration {
     const [newest, before] = this.rules.ghost.configurations as [Configuration, Configuration | undefined];
     const configuration = this.faultsOver || before === undefined || this.random.chance(0.7) ? newest : before;
     return { id: { index: 0, term: 0 }, configuration };
   }
 
-  /** `needed`: the index that the snapshot must cover from which it starts. */
+  /** Starts the worker, unless it is running. `needed` is the index that its snapshot should cover. */
   startWorker(site: WorkerSite, needed = 0): void {
     if (site.process !== null) return;
     const contact = this.#contact();
@@ -168,7 +168,7 @@ export class World {
     return reached.some(({ disk }) => disk.image.base !== null) ? this.random.pick(reached) : null;
   }
 
-  /** A worker that slept while every scribe it knew was replaced finds nobody: its operator starts it with a newer list. */
+  /** Restarts each worker that knows none of the current members, with a newer list of scribes, as an operator would. */
   rescueWorkers(): void {
     for (const site of this.workers) {
       const known = site.process?.core.scribes ?? [];

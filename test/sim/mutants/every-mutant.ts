@@ -1,4 +1,4 @@
-/** All the bugs that are put into the core and the machines around it, each to be caught. */
+/** The list of all mutants of the cores and their drivers. The simulator must catch every one. */
 
 import { seedsOf } from '../run.ts';
 import { runDeposedReader, type Variant } from '../scenarios/deposed-reader.ts';
@@ -10,7 +10,7 @@ import { MUTANTS } from './mutants.ts';
 import type { Patch } from './patched-core.ts';
 import { ROT_MUTANTS } from './rot-mutants.ts';
 
-/** Bugs of reading out of band that the usual seeds show, since the tiny limits of half of them make everybody read in stripes. */
+/** Bugs in catching up from scribes. Ordinary seeds find them, because half of the seeds have tiny windows. */
 const CATCH_UP_MUTANTS: readonly Mutant[] = [
   {
     name: 'a donor serves without looking whether it holds what the reader reads towards',
@@ -43,7 +43,7 @@ const CATCH_UP_MUTANTS: readonly Mutant[] = [
   },
 ];
 
-/** Bugs in the drivers, which carry out what the machines decide, and answer the callers. */
+/** Bugs in the drivers, which carry out the effects of the cores and answer the callers. */
 const DRIVER_MUTANTS: readonly Mutant[] = [
   {
     name: 'a write counts as durable when the one before it is',
@@ -117,7 +117,7 @@ const sceneMutant = (rule: string, name: string, variant: Variant, patches: read
   run: (seed, cores) => runDeposedReader(seed, cores, variant),
 });
 
-/** Bugs of lease reads (R9, R10, R22), and a clock that differs by more than is allowed: all must show as a stale read. */
+/** Bugs in lease reads (R9, R10, R22), and a clock that drifts beyond its bound. Each must cause a stale read. */
 const LEASE_MUTANTS: readonly Mutant[] = [
   leaseMutant('R22', 'a transfer does not revoke the lease', {
     file: 'core/worker/leadership.js',
@@ -163,7 +163,7 @@ const LEASE_MUTANTS: readonly Mutant[] = [
   ]),
 ];
 
-/** Bugs that take a full disk to show (S27). */
+/** Bugs that show only on a full disk (S27). */
 const SPACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'an append refused for want of space counts as durable',

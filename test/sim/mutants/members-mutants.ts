@@ -1,4 +1,4 @@
-/** Bugs of who the scribes are: of changes, of non-voters, of disks that forget or go back (§7, R26, R28). */
+/** Mutants of membership: bugs in changes, in non-voters, and in handling lost or rolled-back disks (§7, R26, R28). */
 
 import { seedsOf } from '../run.ts';
 import { runForgottenNonVoter } from '../scenarios/forgotten-non-voter.ts';
@@ -120,7 +120,7 @@ export const MEMBERS_MUTANTS: readonly Mutant[] = [
   },
 ];
 
-/** Of scribes that move; no transcript has any. */
+/** Bugs in moving a scribe to another address. They are listed apart because no transcript moves a scribe. */
 export const MOVE_MUTANTS: readonly Mutant[] = [
   {
     name: 'another disk under the name of a scribe is taken for that scribe at another address',

@@ -7,9 +7,9 @@ export interface Mutant {
   readonly name: string;
   /** The rule it breaks. */
   readonly rule: string;
-  /** The invariant that must name it, first. */
+  /** The invariant that must be the first to fail in some seed. */
   readonly caughtBy: string;
   readonly patches: readonly Patch[];
-  /** The runs that meet it, where the usual seeds do not. */
+  /** Runs one seed, for a mutant that the ordinary seeds do not expose. */
   readonly run?: (seed: number, cores: Cores) => { readonly violation: Violation | null };
 }

@@ -1,4 +1,4 @@
-/** Each bug put into the core is caught, within a bounded number of seeds, by the invariant that is there for it. */
+/** Checks that the simulator catches each mutant of the core, by the expected invariant and within `MAX_SEEDS` seeds. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,10 +9,10 @@ import { runSeed } from '../run.ts';
 import { EVERY_MUTANT } from './every-mutant.ts';
 import { loadPatched, withoutAssertions } from './patched-core.ts';
 
-/** The rarest is seen by about one seed in three hundred; a change of the core reshuffles which. */
+/** About one seed in three hundred catches the rarest mutant. A change to the core changes which seeds those are. */
 const MAX_SEEDS = 3000;
 
-/** Seeds that have found rare bugs, by the name of the mutant. They are tried first; a change of the core may make them useless. */
+/** Seeds that have caught rare mutants, by mutant name. They are tried first, but a change to the core may spoil them. */
 const KNOWN: Readonly<Record<string, number>> = JSON.parse(
   readFileSync(join(ROOT, 'test', 'seeds', 'mutants.json'), 'utf8'),
 );
@@ -25,7 +25,7 @@ function* seedsFor(mutant: string): Generator<number> {
 
 describe('mutants', () => {
   for (const mutant of EVERY_MUTANT) {
-    test(`${mutant.rule}: ${mutant.name} is caught by ${mutant.caughtBy}`, async (context) => {
+    test(`${mutant.rule}: ${mutant.caughtBy} catches the mutant "${mutant.name}"`, async (context) => {
       const cores = await loadPatched(withoutAssertions(mutant.patches));
       const run = mutant.run ?? runSeed;
       const others = new Set<string>();
@@ -45,7 +45,7 @@ describe('mutants', () => {
     });
   }
 
-  test('each patch matches the code', () => {
+  test('each patch matches the compiled code exactly once', () => {
     for (const { file, find } of EVERY_MUTANT.flatMap(({ patches }) => patches))
       assert.equal(readFileSync(join(ROOT, 'dist', 'src', file), 'utf8').split(find).length, 2, `${file}: ${find}`);
   });

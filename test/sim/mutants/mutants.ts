@@ -1,7 +1,7 @@
 /**
- * Real bugs of real systems, put into a copy of the compiled core to see that the simulator names them. Production code has no
- * switches for this: each mutant is a list of patches to dist/src/core/*.js, and a patch that does not match exactly once
- * fails, so a mutant can never silently become the original.
+ * Bugs that real systems have had, planted in a copy of the compiled core to show that the simulator finds them. The
+ * production code has no switches for this. Each mutant is a list of patches to dist/src/core. A patch that does not
+ * match exactly once is an error, so a mutant can never silently become the original.
  */
 
 import { seedsOf } from '../run.ts';

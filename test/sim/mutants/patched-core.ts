@@ -1,6 +1,6 @@
 /**
- * The machines of a copy of the compiled core with something changed in it: a known bug put in, or its private fields opened so
- * that a checker can copy and compare states. The copy is the shipped code but for that; the shipped code has no switches.
+ * Loads a modified copy of the compiled cores and drivers. The copy either has a planted bug, or has its private fields
+ * made public so that the model checker can copy and compare states. The production code thus needs no test switches.
  */
 import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,7 +9,7 @@ import { temporaryDirectory } from '../../harness/temporary.ts';
 import type { Cores } from '../cores.ts';
 
 export interface Patch {
-  /** Under dist/src: a file of `COPIED`. */
+  /** A path relative to dist/src. `COPIED` must include it. */
   readonly file: string;
   readonly find: string;
   readonly replace: string;
@@ -24,7 +24,7 @@ export const withoutAssertions = (patches: readonly Patch[]): readonly Patch[] =
   { file: 'core/assert.js', find: 'if (!condition)', replace: 'if (false)' },
 ];
 
-/** What the machines and their drivers are made of. Nothing of it imports anything else but the addon. */
+/** The files that the cores and their drivers need. Apart from each other, they import only the addon. */
 const COPIED = [
   'core',
   'base/changes.js',
@@ -42,7 +42,7 @@ const COPIED = [
 ];
 const ADDON = new URL('../../../src/base/addon/addon.js', import.meta.url);
 
-/** Make the changes in a folder of their own and load what is there. */
+/** Copies the code into a temporary folder, lets `change` modify it, and loads the result. */
 async function loadChanged(change: (folder: string) => void): Promise<Cores> {
   const folder = temporaryDirectory();
   for (const path of COPIED)

@@ -1,4 +1,4 @@
-/** Bugs that take a disk that rots to show (R29). */
+/** Mutants whose bugs show only on disks that rot (R29). */
 
 import { Clients } from '../clients.ts';
 import { seedsOf } from '../run.ts';
@@ -125,7 +125,7 @@ export const ROT_MUTANTS: readonly Mutant[] = [
   },
 ];
 
-/** One scribe cannot read an entry for a candidate. Another comes, gives that entry, and is lost before the end of the log. */
+/** One scribe cannot read an entry for a candidate. A second scribe supplies the entry, and crashes before the log ends. */
 function loseSecondDonor(world: World): void {
   const [damaged, behind, second] = world.scribes as [ScribeSite, ScribeSite, ScribeSite];
   const worker = world.workers[0]!;

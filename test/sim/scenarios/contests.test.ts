@@ -1,4 +1,4 @@
-/** Faults that keep coming back: all times are virtual. */
+/** Faults that repeat or provoke contested elections. contests.ts has the scenarios. All times are virtual. */
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
@@ -12,9 +12,9 @@ const LOOPS = 3;
 const LOOP_SECONDS = 20;
 const SWIZZLES = 100;
 
-describe('workers whose time-outs are all the same', () => {
+describe('workers with identical election timeouts', () => {
   for (const workers of [2, 3, 4, 5]) {
-    test(`P12 P36: ${workers} of them have a leader within five time-outs, ninety-nine of a hundred times`, (context) => {
+    test(`P12 P36: ${workers} workers elect a leader within five timeouts in 99 % of the runs`, (context) => {
       const times = Array.from({ length: CONTESTS }, (_, run) =>
         contest(run + 1, workers, TIMEOUT_MILLIS, realCores),
       ).sort((left, right) => left - right);
@@ -28,7 +28,7 @@ describe('workers whose time-outs are all the same', () => {
 
 describe('a process that crashes 200 ms after each start', () => {
   for (const what of ['leader', 'scribe'] as const) {
-    test(`P22: be it a ${what}, terms rise by less than one a second, and writes go on in every second`, () => {
+    test(`P22: writes continue and terms rise slowly while a ${what} is in a crash loop`, () => {
       for (let seed = 1; seed <= LOOPS; seed++) {
         const { terms, writesBySecond } = restartLoop(seed, what, 200, LOOP_SECONDS, realCores);
         assert.ok(terms < LOOP_SECONDS, `seed ${seed}: ${terms} terms`);
@@ -38,6 +38,6 @@ describe('a process that crashes 200 ms after each start', () => {
   }
 });
 
-test('P11: links that clog one by one and open in another order leave every invariant whole, and writes go on after', () => {
+test('P11: the cluster accepts writes after links were cut one by one and healed in another order', () => {
   for (let seed = 1; seed <= SWIZZLES; seed++) swizzle(seed, 4, realCores);
 });

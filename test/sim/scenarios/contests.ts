@@ -1,7 +1,7 @@
 /**
- * Faults that keep coming back, each by itself in an otherwise quiet cluster: workers that all time out alike (P12), a process
- * that crashes again and again soon after its start (P22), links that clog one by one and open in another order (P11). The checks
- * of the simulator hold throughout; what is measured here is how soon a leader is there, and how far terms rise.
+ * Three scenarios in an otherwise quiet cluster: all workers have the same election timeout (P12), a process is in a
+ * crash loop (P22), and links are cut one by one and healed in another order (P11). The simulator checks its invariants
+ * throughout. The scenarios measure how soon a leader is elected, and how far the terms rise.
  */
 
 import { Clients } from '../clients.ts';
@@ -11,7 +11,7 @@ import { even, pass } from '../scene.ts';
 import { demand } from '../violation.ts';
 import { World } from '../world.ts';
 
-/** One way; a request to all and the answers of a majority take twice that. */
+/** The latency in one direction. */
 const NETWORK = { fromMillis: 1, toMillis: 3 };
 const GIVE_UP_MILLIS = 30_000;
 
@@ -29,7 +29,7 @@ function started(seed: number, cores: Cores, adapt: (plan: Plan) => Plan): World
   return world;
 }
 
-/** Every link between the two groups, in both directions, stops or goes on. */
+/** Cuts or heals both directions between `site` and each of `others`. */
 function separate({ network }: World, site: string, others: readonly string[], how: 'cut' | 'heal'): void {
   for (const other of others) {
     if (other === site) continue;
@@ -44,8 +44,8 @@ const sitesOf = (world: World): readonly string[] => [
 ];
 
 /**
- * P12: the leader falls silent for so many workers besides it, whose time-outs have no range at all. Returns the milliseconds
- * until another leads.
+ * P12: cuts off the leader of a cluster with `workers` other workers, whose election timeouts are all the same. Returns
+ * the milliseconds until another worker leads.
  */
 export function contest(seed: number, workers: number, timeoutMillis: number, cores: Cores): number {
   const alike = { electionTimeoutMinMillis: timeoutMillis, electionTimeoutMaxMillis: timeoutMillis };
@@ -63,11 +63,11 @@ export function contest(seed: number, workers: number, timeoutMillis: number, co
 export interface Loop {
   /** Terms that began while the process crashed and started. */
   readonly terms: number;
-  /** Writes acknowledged in each of its seconds. */
+  /** The operations that were acknowledged in each second of the loop. */
   readonly writesBySecond: readonly number[];
 }
 
-/** P22: the leader's process, or a scribe, crashes so long after each of its starts. */
+/** P22: crashes and restarts one process every `everyMillis`. The process is the first leader, or a scribe. */
 export function restartLoop(
   seed: number,
   what: 'leader' | 'scribe',
@@ -107,8 +107,8 @@ export function restartLoop(
 }
 
 /**
- * P11: random sites clog one after the other, and open again in another order, several times over. Then a write must be
- * acknowledged as soon as after any other fault.
+ * P11: cuts off random sites one after another, and reconnects them in another order, `rounds` times. Afterwards a write
+ * must be acknowledged as soon as after any other fault.
  */
 export function swizzle(seed: number, rounds: number, cores: Cores): void {
   const world = started(seed, cores, quiet(3, 4));

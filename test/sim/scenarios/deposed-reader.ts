@@ -1,7 +1,9 @@
 /**
- * A leader with a lease (R22) is cut off, and goes on being asked; another is elected as soon as the scribes allow, and writes.
- * Three ways that random seeds hardly meet: its connections close (R9), the scribes that promised start anew (R10), and what
- * they promised arrives late. What the old leader still reads must be current: the check is `stale-read`.
+ * A leader with a lease (R22) is cut off, and keeps getting reads. Another worker is elected as soon as the scribes allow,
+ * and writes. The old leader must never answer with stale data, which the invariant `stale-read` checks.
+ *
+ * Random seeds rarely reach the three variants: the old leader's connections close (R9), the scribes that promised the
+ * lease restart (R10), or their promises reach the leader late.
  */
 import type { Cores } from '../cores.ts';
 import { calm, pass, playScene, type Scene } from '../scene.ts';
@@ -12,7 +14,7 @@ export const VARIANTS = ['connections-close', 'scribes-restart', 'answers-late']
 export type Variant = (typeof VARIANTS)[number];
 
 const LEASE_MILLIS = 150;
-/** How late the answers are: later than a heartbeat, and before the lease that they are for is over. */
+/** The delay of the late answers. It is longer than a heartbeat, and shorter than the lease that they promise. */
 const LATE_MILLIS = 100;
 
 const adapt = calm(
@@ -21,9 +23,9 @@ const adapt = calm(
 );
 
 export interface Reads {
-  /** By the old leader, alone. */
+  /** The reads that the old leader answered under its lease. */
   readonly onLease: number;
-  /** By the new one, while the old one still took itself for the leader. */
+  /** The writes that the new leader committed while the old leader still believed that it led. */
   readonly writesBeside: number;
 }
 
@@ -58,7 +60,7 @@ function play(world: World, variant: Variant): Reads | null {
   return { onLease, writesBeside };
 }
 
-/** No route between it and anybody from here on. */
+/** Cuts the old leader off from all other servers, in the way that the variant names. */
 function strand(world: World, old: WorkerHost, variant: Variant): void {
   const scribes = world.scribes.map(({ scribeId }) => scribeId);
   const workers = world.workers.map(({ workerId }) => workerId).filter((site) => site !== old.site);
@@ -78,7 +80,7 @@ function strand(world: World, old: WorkerHost, variant: Variant): void {
       closeLinks();
       break;
     case 'scribes-restart':
-      // The other worker misses the leader already and asks again and again, in vain.
+      // The other worker loses the leader first, and keeps probing the scribes without success.
       cut(workers);
       pass(world, world.random.integer(400, 600));
       cut(scribes);

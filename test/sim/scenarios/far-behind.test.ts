@@ -1,4 +1,7 @@
-/** A worker far behind reads in stripes: how much sooner it arrives than one that reads one piece after the other. */
+/**
+ * A worker that is far behind catches up with several reads in flight. The test compares its time with that of a
+ * patched core that reads one piece at a time.
+ */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -18,9 +21,9 @@ const ONE_AT_A_TIME = {
   replace: 'MAX_CATCH_UP_READS = 1;',
 };
 
-/** One way. */
+/** The latency in one direction. */
 const LATENCY_MILLIS = 20;
-/** So that reads count and nothing else: the machine applies at once, and the leader's window is too small to help. */
+/** Only the reads take time: the state machine applies at once, and the leader's window is too small to help. */
 const adapt = calm(
   { workers: 2, clients: 6, thinkMillis: 1, applyMillis: 0.05, syntheticEntries: 3 },
   {
@@ -34,15 +37,15 @@ const adapt = calm(
 const GIVE_UP_MILLIS = 60_000;
 
 interface Arrival {
-  /** From its first batch on. */
+  /** The time from the worker's first batch until it has applied the whole log. */
   readonly millis: number;
-  /** Reads one after the other would take so many. */
+  /** The number of reads that the whole log takes. */
   readonly reads: number;
 }
 
 /**
- * How long a worker takes that starts with nothing and reads a long log over links with latency, in virtual time: what it reads
- * at once decides, not how fast anything is.
+ * Measures how long a new worker takes to read a long log over links with latency. In virtual time, the result depends
+ * on the number of reads in flight, and not on the speed of the computer.
  */
 const arriveFarBehind = (seed: number, cores: Cores): Scene<Arrival> => playScene(seed, cores, adapt, play);
 
@@ -72,7 +75,7 @@ function medianOf(cores: Cores): number {
   return median(arrivals.map(({ millis }) => millis))!;
 }
 
-test(`P15: over links with latency a worker far behind arrives about ${MAX_CATCH_UP_READS} times sooner than by one read at a time`, async () => {
+test(`P15: ${MAX_CATCH_UP_READS} parallel reads let a worker catch up about that many times sooner`, async () => {
   const cores = await loadPatched([ONE_AT_A_TIME]);
   const striped = medianOf(realCores);
   const single = medianOf(cores);

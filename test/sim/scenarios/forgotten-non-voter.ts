@@ -1,7 +1,8 @@
 /**
- * A non-voter that became a voter loses its disk, and a blank one under its uuid meets a leader that was deposed before that and
- * does not know. To that leader it is a non-voter still; told so it would take a log again, and by that log vote, with all that
- * it promised as a voter forgotten (R26). The check for it is `acknowledged-by-stranger`.
+ * A non-voter becomes a voter and then loses its disk. A blank disk with the same uuid then meets a leader that was
+ * deposed before the promotion and does not know it. That leader still takes the scribe for a non-voter. If it said so,
+ * the blank scribe would accept a log and later vote, although it has forgotten its promises as a voter (R26). The
+ * invariant `acknowledged-by-stranger` checks this.
  */
 import { Clients } from '../clients.ts';
 import type { Cores } from '../cores.ts';
@@ -13,7 +14,7 @@ import type { World } from '../world.ts';
 
 const adapt = calm({ workers: 2, clients: 2 }, { electionTimeoutMaxMillis: 600 });
 
-/** The outcome: whether the deposed leader still led when the blank disk was there. */
+/** The outcome is whether the deposed leader still led when it met the blank disk. */
 export const runForgottenNonVoter = (seed: number, cores: Cores): Scene<boolean> => playScene(seed, cores, adapt, play);
 
 function play(world: World): boolean {
@@ -36,7 +37,7 @@ function play(world: World): boolean {
   const storageUuid = world.random.hex128();
   const member = { scribeId: 'n', storageUuid, address: 'n:1' };
   let place = start(world, storageUuid, false);
-  cut(old.site, 'n'); // it lets the non-voter wait, and another leader goes on with the change
+  cut(old.site, 'n'); // The old leader cannot bring the non-voter up to date, so the next leader finishes the change.
   old.changeMembers(1, { kind: 'add', member }, () => {});
   const waits = ({ core }: WorkerHost): boolean => {
     const { id, configuration } = core.configuration;

@@ -1,7 +1,7 @@
 /**
- * Every copy of a committed entry is lost at once (R31): it rots on all disks, and no process has it in memory any more. The cluster
- * must stop there and say so: everybody comes to it, nobody leads or goes past it, nothing is executed. When one
- * disk has it again, healing begins.
+ * Every copy of a committed entry is lost at once (R31): the entry rots on all disks, and no process has it in memory.
+ * Every worker must halt at that entry and report it, and no operation may be executed. Healing begins when one disk
+ * gets the entry back.
  */
 import { Random } from '../../../src/tools/stress/random.ts';
 import { describeId, idOf, type LogNode } from '../log-tree.ts';
@@ -9,7 +9,7 @@ import type { ScribeSite } from '../scribe-host.ts';
 import { demand } from '../violation.ts';
 import type { World } from '../world.ts';
 
-/** Apart from the streams of the seed itself. */
+/** Added to the seed, to get a random stream that is independent of the seed's own. */
 const STREAM = 11 * 2 ** 32;
 
 export class Halt {
@@ -18,10 +18,10 @@ export class Halt {
   readonly #node: LogNode;
   readonly #holders: readonly ScribeSite[];
   readonly #executed: number;
-  /** Workers that have said where they halt. */
+  /** The workers that have reported the halt. */
   readonly #told = new Set<string>();
 
-  /** Null when nothing is committed but who the scribes are: without that none of them votes, which is another story. */
+  /** Returns null if only configurations are committed. Losing one of those would stop all voting, which is another case. */
   static of(world: World): Halt | null {
     const random = new Random(world.plan.seed + STREAM);
     const plain = world.rules.ghost.nodes.filter(({ batch }) => batch.configuration === undefined);
@@ -30,7 +30,7 @@ export class Halt {
       : new Halt(world, random, random.pick(random.chance(0.5) ? plain.slice(-3) : plain));
   }
 
-  /** Takes the entry from everybody. */
+  /** Destroys every copy of the entry. */
   private constructor(world: World, random: Random, node: LogNode) {
     this.#world = world;
     this.#random = random;
@@ -41,14 +41,14 @@ export class Halt {
     this.#holders = world.scribes.filter(({ disk, gone }) => !gone && disk.image.reads(this.#node));
     world.trace(() => `${describeId(idOf(this.#node))} rots on every disk`);
     world.reach('every copy rots');
-    // Found when the scribe starts, or when it is read.
+    // The damage is found either when a scribe starts, or later when the entry is read.
     const isFoundLate = this.#random.chance(0.5);
     if (isFoundLate) for (const site of world.scribes) world.startScribe(site);
     for (const site of this.#holders) site.disk.image.corrupt.add(this.#node);
     world.startAll();
   }
 
-  /** Whether every worker has come to the entry and said that it cannot go on. Violated when anybody goes past it. */
+  /** Whether every worker has reported that it halts at the entry. Throws if any worker goes past the entry. */
   isTold(): boolean {
     const { liveWorkers, operations } = this.#world;
     const at = this.#node.firstIndex;
@@ -67,7 +67,7 @@ export class Halt {
     return this.#told.size === liveWorkers.length;
   }
 
-  /** One scribe's disk has the entry again. */
+  /** Restores the entry on one scribe's disk. */
   end(): void {
     const site = this.#random.pick(this.#holders);
     this.#world.trace(() => `${site.scribeId} has ${describeId(idOf(this.#node))} again`);

@@ -1,4 +1,4 @@
-/** Every way in which the links between two workers and three scribes can be cut. */
+/** Tries every way to cut the links between two workers and three scribes, and checks that writes still commit. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { realCores } from '../cores.ts';
@@ -6,9 +6,8 @@ import { even, pass } from '../scene.ts';
 import { demand } from '../violation.ts';
 import { World } from '../world.ts';
 
-// Two workers and three scribes with any of the twelve directions between them cut, for ever: 4,096 states of the
-// links. Wherever a worker reaches a majority both ways, something must be committed within ten election timeouts (P07,
-// P08).
+// The six links have twelve directions. Each direction is open or permanently cut, which gives 4,096 states. If a worker
+// reaches a majority in both directions, a write must commit within ten election timeouts (P07, P08).
 
 const LINK_STATES = 4096;
 const SCRIBES = 3;
@@ -20,7 +19,7 @@ const adapt = even(
   { electionTimeoutMaxMillis: 300 },
 );
 
-/** Whether bit `2 * pair + way` of the state leaves that way open; way 0 is from the worker. */
+/** Whether a direction is open, which is bit `2 * pair + way` of `state`. Way 0 leads from the worker to the scribe. */
 const isOpen = (state: number, worker: number, scribe: number, way: number): boolean =>
   ((state >> (2 * (worker * SCRIBES + scribe) + way)) & 1) === 1;
 
@@ -31,7 +30,10 @@ function hasQuorum(state: number): boolean {
   return Math.max(reach(0), reach(1)) > SCRIBES / 2;
 }
 
-/** `running`: the links are cut while a leader leads, instead of before anybody starts. Returns the milliseconds it took. */
+/**
+ * Returns the milliseconds until a write commits. If `running`, the links are cut after a leader has been elected.
+ * Otherwise they are cut before any server starts.
+ */
 function play(state: number, running: boolean): number {
   const world = new World(state + 1, realCores, null, adapt);
   const { schedule } = world;
@@ -68,7 +70,7 @@ function play(state: number, running: boolean): number {
 describe('link states', () => {
   for (const running of [false, true]) {
     const when = running ? 'under a leader' : 'from the start';
-    test(`P07 P08: of ${LINK_STATES} ways to cut links ${when}, all that leave a worker a quorum have a leader`, (context) => {
+    test(`P07 P08: a write commits whenever links cut ${when} leave some worker a quorum`, (context) => {
       const millis: number[] = [];
       for (let state = 0; state < LINK_STATES; state++) {
         if (hasQuorum(state)) millis.push(play(state, running));

@@ -1,7 +1,7 @@
 /**
- * R8: a leader whose machine stands still for a while, again and again, as virtual machines and garbage collectors do, each time for
- * less than the election time-out that was set for it. It must lead on in its term, though the scribes are set to less than its
- * heartbeats are apart, and workers come anew and look for a leader at once.
+ * R8: the leader pauses again and again, as it would under a garbage collector or in a virtual machine. Each pause is
+ * shorter than the leader's election timeout, so the leader must keep its term. Two things make that hard: the scribes'
+ * own timeout is shorter than the leader's heartbeat interval, and restarted workers look for a leader at once.
  */
 import { Clients } from '../clients.ts';
 import type { Cores } from '../cores.ts';
@@ -13,7 +13,7 @@ import type { World } from '../world.ts';
 const HEARTBEAT_MILLIS = 400;
 const TIMEOUT_MILLIS = 2000;
 const PAUSES = 8;
-/** What is left of the time-out behind a heartbeat, when two clocks differ by a tenth. */
+/** The election timeout less one heartbeat interval, with a margin for clocks that differ by a tenth. */
 const LONGEST_PAUSE_MILLIS = 0.9 * (TIMEOUT_MILLIS - HEARTBEAT_MILLIS);
 
 const timing = {
@@ -23,7 +23,7 @@ const timing = {
 };
 const adapt = calm({ workers: 3, clients: 2, thinkMillis: 20, scribeTimeoutMillis: 150 }, timing);
 
-/** The outcome: operations done while it went on. */
+/** The outcome is the number of operations that were executed. */
 export const runPauses = (seed: number, cores: Cores): Scene<number> => playScene(seed, cores, adapt, play);
 
 function play(world: World): number {

@@ -1,4 +1,7 @@
-/** A cluster serves again: after contact with all scribes was lost for a moment, and after a worker has claimed terms far ahead. */
+/**
+ * Two scripted scenarios after which a cluster must serve again: the workers lose contact with all scribes for a moment,
+ * and a faulty worker announces terms that are far ahead.
+ */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -10,26 +13,26 @@ import { calm, outcomesOf, pass, playScene } from '../scene.ts';
 import type { World } from '../world.ts';
 
 const CONTACT_SEEDS = 50;
-/** Two heartbeats: a probe each, and what is lost with one of them. */
+/** Two heartbeat intervals. The leader probes once in each, and one probe may be lost. */
 const MAX_MILLIS = 100;
 
 const adaptLostContact = calm({ workers: 2, clients: 2 }, { electionTimeoutMaxMillis: 300 });
 
 interface Contact {
-  /** The leader led no more while it had no contact. */
+  /** The leader stopped leading while it had no contact. */
   readonly suspended: boolean;
-  /** It led again, in the same term. */
+  /** The leader led again, in the same term. */
   readonly resumed: boolean;
-  /** From when contact was back. */
+  /** The time from the return of contact until the leader led again. */
   readonly millis: number;
-  /** Done in the second after that. */
+  /** The number of operations that were executed after contact returned. */
   readonly executed: number;
 }
 
 /**
- * For a moment no worker and no scribe hear each other, and no connection closes: a switch that restarts, scribes whose disks all
- * stall. The leader gives up leading (R8), and nobody else can be elected meanwhile; when contact returns it leads on in its
- * term, and what it had proposed is committed.
+ * For a moment no message passes between workers and scribes, although no connection closes, as when a switch restarts.
+ * The leader stops leading (R8), and no other worker can be elected. When contact returns, the leader must resume in
+ * the same term.
  */
 function playLostContact(world: World): Contact | null {
   world.startAll();
@@ -59,7 +62,7 @@ function playLostContact(world: World): Contact | null {
   return { suspended, resumed, millis, executed: world.operations.executed.length - before };
 }
 
-test(`R8 P07: in ${CONTACT_SEEDS} seeds a leader leads on in its term when contact returns`, () => {
+test(`R8 P07: in ${CONTACT_SEEDS} seeds a leader resumes in the same term when contact returns`, () => {
   for (const [at, outcome] of outcomesOf(CONTACT_SEEDS, (seed) =>
     playScene(seed, realCores, adaptLostContact, playLostContact),
   ).entries()) {
@@ -70,7 +73,7 @@ test(`R8 P07: in ${CONTACT_SEEDS} seeds a leader leads on in its term when conta
   }
 });
 
-// Terms that no cluster comes to, claimed by a worker with a certificate: they keep nobody from leading.
+// An authenticated but faulty worker announces terms that no cluster would reach. Elections must still succeed.
 
 const TERM_SEEDS = 30;
 
@@ -78,8 +81,9 @@ const adaptFarTerms = calm({ workers: 3, clients: 2 }, { electionTimeoutMaxMilli
 const GIVE_UP_MILLIS = 20_000;
 
 /**
- * A worker that has gone wrong tells some scribes that it leads, in terms as far ahead as they believe, and further. Then all workers are
- * started again, so that none knows any term. Somebody must be elected all the same (P26, N20). The outcome: operations done since.
+ * A faulty worker tells some scribes that it leads, in the highest term that they accept or in an even higher term. In
+ * half of the seeds all workers then restart, so that none knows any term. A leader must still be elected (P26, N20).
+ * Returns the number of operations that were executed afterwards.
  */
 function playFarTerms(world: World): number {
   world.startAll();
@@ -103,7 +107,7 @@ function playFarTerms(world: World): number {
   return world.operations.executed.length - before;
 }
 
-/** One scribe hears of a leader that nobody has elected. */
+/** Sends one scribe an append from a worker that was never elected. */
 function announceFarTerm({ random, scribes, network, leader }: World): void {
   const { process } = random.pick(scribes);
   const link = network.links.find(({ ends }) => {
@@ -120,7 +124,7 @@ function announceFarTerm({ random, scribes, network, leader }: World): void {
   );
 }
 
-test(`P26 N20: in ${TERM_SEEDS} seeds somebody is elected after a worker has claimed terms far ahead`, () => {
+test(`P26 N20: in ${TERM_SEEDS} seeds a leader is elected after a worker has announced terms far ahead`, () => {
   const served = outcomesOf(TERM_SEEDS, (seed) => playScene(seed, realCores, adaptFarTerms, playFarTerms));
   assert.ok(Math.min(...served) > 0, `operations by seed: ${served}`);
 });

@@ -1,4 +1,4 @@
-/** Many workers do not load the leader: it feeds one of them, and scribes relay the log to the others. */
+/** Checks that more workers do not add load to the leader. It feeds one learner, and the others read from scribes. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -14,8 +14,8 @@ const MILLIS = 3000;
 const LATENCY_MILLIS = 1;
 
 /**
- * A leader with many workers, of which it feeds one: how often it sends a learner a part of the log, and whether all of them apply
- * everything. The outcome: appends with batches to learners, for each batch that was committed.
+ * Runs a cluster whose leader feeds only one learner, and checks that all workers apply the whole log. The outcome is
+ * the number of non-empty appends that the leader sent to learners, per committed batch.
  */
 const leadMany = (seed: number, workers: number, cores: Cores): Scene<number> =>
   playScene(
@@ -58,7 +58,7 @@ function play(world: World): number {
   return fed / (world.rules.ghost.nodes.length - before.batches);
 }
 
-test('§3 R16: a leader sends each batch to one of its learners, however many there are, and all apply everything', () => {
+test('§3 R16: a leader sends each batch to only one learner, however many learners there are', () => {
   for (const workers of [2, 8])
     for (const share of outcomesOf(SEEDS, (seed) => leadMany(seed, workers, realCores)))
       assert.ok(share > 0.9 && share < 1.1, `${workers} workers: ${share} appends for a batch`);

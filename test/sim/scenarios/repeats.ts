@@ -1,7 +1,7 @@
 /**
- * C01: calls that are numbered in a session, as clients of this package number them. Each answer that comes first is lost, so
- * each call is sent again, often while the first one is still under way, and to another worker. It must be applied once, and
- * both answers must be the same.
+ * C01: simulated clients that number their calls in a session, as the real client does. The first answer to each call is
+ * lost, so the call is sent again, often to another worker and while the first attempt is still in flight. The call
+ * must be applied once, and both answers must be the same.
  */
 import { Session } from '../../../src/node/client/session.ts';
 import type { Settlement } from '../../../src/node/worker/proposals/proposals.ts';
@@ -24,7 +24,7 @@ interface Answer {
 
 interface Call {
   readonly command: number;
-  /** Asked anew each time: it also says which earlier calls have ended. */
+  /** Called for each attempt, because the header also says which earlier calls have ended. */
   header(): SessionHeader;
   /** How many answers are still to be lost. */
   toLose: number;

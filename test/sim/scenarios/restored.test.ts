@@ -1,4 +1,4 @@
-/** A quorum of disks is put back on old copies, many times over. */
+/** Scripted scenarios in which scribes restart from old copies of their disks. Each is played with many seeds. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { realCores } from '../cores.ts';
@@ -9,8 +9,8 @@ import { runRolledBack } from './rolled-back.ts';
 const SEEDS = 100;
 
 const WHAT: Record<Variant, string> = {
-  together: 'what a quorum lost comes back from whoever else has it, if they start together',
-  late: 'a scribe that comes back knowing more than the leader stops it, and keeps what it knows until somebody has decided',
+  together: 'entries that a quorum lost are recovered from the other scribes if all scribes start together',
+  late: 'the leader halts when a returning scribe holds committed entries that a quorum lost',
 };
 
 for (const variant of VARIANTS)
@@ -19,9 +19,9 @@ for (const variant of VARIANTS)
     assert.ok(losing > SEEDS / 2, `only ${losing} seeds lost anything`);
   });
 
-// A scribe that comes back on an old copy of its disk, many times over.
+// A single scribe restarts from an old copy of its disk.
 
-test(`S40 R26: in ${SEEDS} seeds a disk that went back counts for nothing from then on, and is reported`, () => {
+test(`S40 R26: in ${SEEDS} seeds the leader fences a scribe whose disk was rolled back`, () => {
   const losing = outcomesOf(SEEDS, (seed) => runRolledBack(seed, realCores)).filter((lost) => lost > 0).length;
   assert.ok(losing > SEEDS / 2, `only ${losing} seeds lost anything`);
 });

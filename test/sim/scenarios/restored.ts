@@ -1,8 +1,9 @@
 /**
- * S40 R31: more disks go back in time than a quorum bears, as after a restore of a whole site from its backups. What only they held is
- * beyond what the protocol can keep; but a scribe that knows of it must say so before anything more is built on its absence. Two ways:
- * those who know are there when the first leader is elected, and nothing is lost (`together`); or they come back under a leader that has
- * acknowledged other entries meanwhile (`late`).
+ * S40 R31: a quorum of disks is rolled back, as when a whole site is restored from backups. The protocol cannot keep
+ * entries that only those disks held. But if another scribe knows of a lost entry, it must report that before the
+ * cluster builds further on the loss. There are two variants:
+ * - `together`: the scribes that have the entries take part in the first election, and nothing is lost.
+ * - `late`: those scribes return after a leader has acknowledged other entries.
  */
 import { Clients } from '../clients.ts';
 import type { Cores } from '../cores.ts';
@@ -16,10 +17,10 @@ import type { World } from '../world.ts';
 export const VARIANTS = ['together', 'late'] as const;
 export type Variant = (typeof VARIANTS)[number];
 
-/** For an election, a write, or word of what is missing. */
+/** The time allowed for an election, for a write, or for a report of missing entries. */
 const TIMEOUT_MILLIS = 3000;
 
-/** The outcome: entries that a quorum lost. */
+/** The outcome is the number of entries that the quorum lost. */
 export const runRestored = (seed: number, cores: Cores, variant: Variant): Scene<number> => {
   const scribes = 3 + 2 * (seed % 2);
   const adapt = calm({ workers: 3, scribes, clients: 4, thinkMillis: 3 }, { hearingMillis: 75 });
@@ -28,7 +29,7 @@ export const runRestored = (seed: number, cores: Cores, variant: Variant): Scene
 
 class Restored {
   readonly #world: World;
-  /** Those that lose what was committed last, and how to give each its newer disk back. */
+  /** The quorum whose disks are rolled back. `#rest` has the other scribes. */
   readonly #lossy: readonly ScribeSite[];
   readonly #rest: readonly ScribeSite[];
   #clients: Clients | null = null;
@@ -68,7 +69,7 @@ class Restored {
       world.operations.forget();
       this.#start(this.#lossy);
       for (const site of world.workers) world.startWorker(site);
-      this.#serve(); // nobody there can know
+      this.#serve(); // No running server can know of the loss.
       this.#start(this.#rest);
       this.#halts();
       this.#decide(newer);
@@ -84,7 +85,7 @@ class Restored {
     this.#world.operations.check(this.#world.rules.ghost.nodes);
   }
 
-  /** The leader must hear of it and stop; and again when anybody is started anew. */
+  /** Checks that the leader learns of the loss and halts, and does so again after servers restart. */
   #halts(): void {
     const { random, scribes, workers, operations } = this.#world;
     for (let restarts = 0; ; restarts++) {
@@ -106,14 +107,14 @@ class Restored {
     }
   }
 
-  /** Whoever leads has been told; or nobody can, since all workers have come to know what most scribes lack. */
+  /** Whether the leader knows of the missing entry. Without a leader, it is enough that some worker knows. */
   #isHalted(): boolean {
     const { leader, workers } = this.#world;
     if (leader !== null) return leader.core.missingEntry !== null;
     return workers.some(({ process }) => (process?.core.missingEntry ?? null) !== null);
   }
 
-  /** Nobody who knew what was committed has let go of it. */
+  /** Checks that the scribes that were not rolled back still hold the newest committed entry. */
   #keepsWhatIsKnown(): void {
     for (const { disk, scribeId } of this.#rest) {
       const keeps = disk.image.at(this.#newest.firstIndex) === this.#newest;
@@ -121,7 +122,10 @@ class Restored {
     }
   }
 
-  /** One side is stopped for good: who knows, or who forgot, but for as many newer disks as make a quorum with those who know. */
+  /**
+   * Resolves the conflict as an operator would. Either only the rolled-back scribes continue, or the other scribes do,
+   * together with as many newer copies of the rolled-back disks as a quorum needs.
+   */
   #decide(newer: readonly (() => void)[]): void {
     const world = this.#world;
     const forgets = world.random.chance(0.5);
@@ -160,7 +164,7 @@ class Restored {
     }
   }
 
-  /** Clients write, and some writes are acknowledged. */
+  /** Runs clients until some operations are acknowledged. */
   #serve(): void {
     const { operations } = this.#world;
     this.#clients ??= new Clients(this.#world);
@@ -169,7 +173,7 @@ class Restored {
     demand(isServed, 'no-write-after-heal', () => `${operations.executed.length - before} operations`);
   }
 
-  /** Clients stop, and everything under way comes to its end. */
+  /** Stops the clients, and lets everything in flight finish. */
   #rests(): void {
     this.#clients?.stop();
     this.#clients = null;

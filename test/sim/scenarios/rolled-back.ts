@@ -1,7 +1,7 @@
 /**
- * S40: a scribe comes back on an old copy of its own disk. The leader that knows better must take it out of every quorum,
- * and say so. Only one worker runs and the copy is put in place while it leads: against a leader that remembers nothing an
- * old copy is beyond what the protocol promises (docs/concepts/durability.md).
+ * S40: a scribe restarts from an old copy of its own disk. The leader remembers what the scribe had acknowledged, so it
+ * must exclude the scribe from every quorum and report it. Only one worker runs, and it leads throughout. The protocol
+ * does not promise that a new leader detects an old copy (docs/concepts/durability.md).
  */
 import { Clients } from '../clients.ts';
 import type { Cores } from '../cores.ts';
@@ -11,7 +11,7 @@ import type { World } from '../world.ts';
 
 const adapt = calm({ workers: 1, clients: 6, thinkMillis: 3 });
 
-/** The outcome: entries that the copy lacked and the leader had been promised. */
+/** The outcome is the number of entries that the scribe had stored and that the old copy lacks. */
 export const runRolledBack = (seed: number, cores: Cores): Scene<number> => playScene(seed, cores, adapt, play);
 
 function play(world: World): number {
@@ -24,7 +24,7 @@ function play(world: World): number {
   const { term } = leader.core;
   const goBack = old.disk.image.copy();
   pass(world, world.random.integer(5, 60));
-  // What the leader appends from here on only the one scribe holds, which acknowledges it and then forgets.
+  // From here on, only the scribe `old` gets the leader's entries. It acknowledges them, and then loses them.
   const cuts = [near, far].flatMap(({ scribeId }) => [
     [leader.site, scribeId] as const,
     [scribeId, leader.site] as const,

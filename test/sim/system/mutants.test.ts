@@ -1,4 +1,4 @@
-/** Each bug that is put into the shipped code is caught by the invariant that is there for it. */
+/** Checks that the whole-system simulation catches each of its mutants by the expected invariant. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,12 +10,12 @@ import { SYSTEM_MUTANTS } from './mutants.ts';
 import { runSystem } from './run.ts';
 
 const MAX_SEEDS = 30;
-/** One shows that the method works. `npm run mutants` tries all. */
+/** An ordinary test run tries one mutant, to show that the method works. `npm run mutants` tries all of them. */
 const TRIED = budget(SYSTEM_MUTANTS.slice(0, 1), [...SYSTEM_MUTANTS]);
 
 describe('mutants of the whole system', () => {
   for (const { name, scenario, caughtBy, seed: known, patches } of TRIED)
-    test(`${name}: caught by ${caughtBy}`, async (context) => {
+    test(`${caughtBy} catches the mutant "${name}"`, async (context) => {
       const mutant = await loadShipped(withoutAssertions(patches));
       const others = new Set<string>();
       for (let seed = known; seed < known + MAX_SEEDS; seed++) {
@@ -31,7 +31,7 @@ describe('mutants of the whole system', () => {
       assert.fail(`not caught in ${MAX_SEEDS} seeds, but by ${[...others].join(', ') || 'nothing'}`);
     });
 
-  test('each patch matches the code', () => {
+  test('each patch matches the compiled code exactly once', () => {
     for (const { file, find } of SYSTEM_MUTANTS.flatMap(({ patches }) => patches))
       assert.equal(readFileSync(join(COMPILED, file), 'utf8').split(find).length, 2, `${file}: ${find}`);
   });

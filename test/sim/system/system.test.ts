@@ -1,4 +1,4 @@
-/** Whole workers, scribes and clients keep the promise in every scenario. */
+/** Runs every scenario of scenarios.ts on unmodified workers, scribes and clients, in virtual time. */
 import assert from 'node:assert/strict';
 import { after, describe, test } from 'node:test';
 import { setFlagsFromString } from 'node:v8';
@@ -9,11 +9,11 @@ import { SCENARIOS, type ScenarioName } from './scenarios.ts';
 
 const SEEDS = budget(1, 20);
 
-// Each simulated process has its own copy of the code, which V8 optimizes anew. Most of that never pays.
+// Each simulated process has its own copy of the code, which V8 optimizes anew. That effort rarely pays off.
 setFlagsFromString('--no-turbo-inlining');
 if (process.versions.node.startsWith('20.')) setFlagsFromString('--interrupt-budget=1000000');
 
-// In this thread, node:test keeps track of every promise.
+// The scenarios run in another thread, because node:test tracks every promise of this thread, which is slow.
 const thread = new Piscina({
   filename: new URL('./run.js', import.meta.url).href,
   name: 'runShipped',
@@ -26,14 +26,14 @@ const run: typeof runShipped = (task) => thread.run(task);
 
 describe('the whole system', () => {
   for (const scenario of Object.keys(SCENARIOS) as ScenarioName[])
-    test(`keeps the promise: ${scenario}`, async () => {
+    test(`the scenario ${scenario} keeps every invariant`, async () => {
       for (let seed = 1; seed <= SEEDS; seed++) {
         const { violation } = await run([scenario, seed]);
         assert.equal(violation, null, `${scenario} --seed ${seed}: ${violation?.message}`);
       }
     });
 
-  test('a seed replays', async () => {
+  test('a seed gives the same result when it is run again', async () => {
     assert.deepEqual(await run(['crashes', 3]), await run(['crashes', 3]));
   });
 });
