@@ -1,6 +1,7 @@
 /**
- * Quorum arithmetic for the simulator's checks. It shares no code with the core, so that a bug there cannot hide itself.
- * A quorum has the size that the configuration states, or else is a majority. A joint configuration needs both sets.
+ * Quorum arithmetic for the simulator's checks. It shares no code with the core, so that a bug there cannot hide
+ * itself. A quorum has the size that the configuration states, or else is a majority. A joint configuration needs both
+ * sets.
  */
 import type { Configuration, Voters } from '../../src/core/types.ts';
 

@@ -1,4 +1,6 @@
-/** Simulated clients. Each performs one operation after another, mostly at the leader, and gives up after a deadline. */
+/**
+ * Simulated clients. Each performs one operation after another, mostly at the leader, and gives up after a deadline.
+ */
 import type { Random } from '../../src/tools/stress/random.ts';
 import type { Operation } from './operations.ts';
 import type { WorkerHost } from './worker-host.ts';

@@ -1,7 +1,7 @@
 /**
- * The model of a scribe's disk. It consists of an image, which survives any crash, and of pending records, which are not
- * durable yet. Records become durable in order, several at once as in a group commit. A crash keeps the image and any
- * prefix of the pending records. The image is built from the records alone, so the checks know what a disk holds
+ * The model of a scribe's disk. It consists of an image, which survives any crash, and of pending records, which are
+ * not durable yet. Records become durable in order, several at once as in a group commit. A crash keeps the image and
+ * any prefix of the pending records. The image is built from the records alone, so the checks know what a disk holds
  * without asking the core that wrote it.
  *
  * `Disk` is only this model. `EngineDisk` (engine-disk.ts) puts the real C++ journal behind the same interface.
@@ -52,24 +52,27 @@ export interface ScribeDisk extends FreeSpace {
   /** What was found damaged and is not repaired yet. */
   knownDamage(): readonly LogNode[];
   /**
-   * Writes a good copy in the place of a damaged batch. Returns false if the disk refuses the copy. `repaired` is called
-   * when the copy is durable, and a crash before that may lose it. `later` runs a function after the delay of a write.
+   * Writes a good copy in the place of a damaged batch. Returns false if the disk refuses the copy. `repaired` is
+   * called when the copy is durable, and a crash before that may lose it. `later` runs a function after the delay of a
+   * write.
    */
   repair(node: LogNode, later: (run: () => void) => void, repaired: () => void): boolean;
   /**
-   * Makes the disk full (S27): there is no room for another segment, and the last segment has `left` bytes free. If `left`
-   * is negative, the pending records lie beyond the segment's end and cannot be written.
+   * Makes the disk full (S27): there is no room for another segment, and the last segment has `left` bytes free. If
+   * `left` is negative, the pending records lie beyond the segment's end and cannot be written.
    */
   fill(left: number): void;
   /** Gives the disk room again. */
   free(): void;
   /** True between `fill` and `free`, even if no write has failed yet. */
   readonly isFull: boolean;
-  /** Whether a scribe can start on this disk. It cannot if the last segment is full and there is no room for another. */
+  /**
+   * Whether a scribe can start on this disk. It cannot if the last segment is full and there is no room for another.
+   */
   readonly opens: boolean;
   /**
-   * Damages the disk of a stopped scribe, and checks that reopening it does not hide the damage. The disk cannot be used
-   * afterwards. Returns the name of the branch that was reached.
+   * Damages the disk of a stopped scribe, and checks that reopening it does not hide the damage. The disk cannot be
+   * used afterwards. Returns the name of the branch that was reached.
    */
   spoil?(random: Random): string;
 }

@@ -1,7 +1,7 @@
 /**
- * Checks what a worker must have received before it acts. To ask for votes, it needs the terms and tails of a vote quorum
- * (R2, R5). To keep leading, it needs recent answers from a commit quorum (R8). The checks use only the messages that
- * were delivered to the worker, and the worker's own clock.
+ * Checks what a worker must have received before it acts. To ask for votes, it needs the terms and tails of a vote
+ * quorum (R2, R5). To keep leading, it needs recent answers from a commit quorum (R8). The checks use only the messages
+ * that were delivered to the worker, and the worker's own clock.
  */
 import type { Message, PeerKey, ProbeReply } from '../../src/core/messages.ts';
 import type { Configuration, EntryId, LoggedConfiguration } from '../../src/core/types.ts';
@@ -17,9 +17,9 @@ interface Told {
 }
 
 /**
- * Works out by which configuration a worker must count quorums, without asking its core. That is the newest configuration
- * in the worker's log, or a newer one that a scribe reported and that the log does not refute (R28). The worker may not
- * ignore a configuration that came in an answer to its newest probe.
+ * Works out by which configuration a worker must count quorums, without asking its core. That is the newest
+ * configuration in the worker's log, or a newer one that a scribe reported and that the log does not refute (R28). The
+ * worker may not ignore a configuration that came in an answer to its newest probe.
  */
 class HeardConfigurations {
   readonly #heard: LoggedConfiguration[];
@@ -119,8 +119,8 @@ export class ElectionChecks {
   /** The worker has become a candidate. Answers to the probe of an earlier attempt no longer count. */
   stood(now: number): void {
     this.#replies = [];
-    // Reports of one election timeout belong together. If the first is older than a heartbeat, a candidate drops them all:
-    // the leader may have come back since (R7).
+    // Reports of one election timeout belong together. If the first is older than a heartbeat, a candidate drops them
+    // all: the leader may have come back since (R7).
     const { electionTimeoutMinMillis, heartbeatMillis } = this.#world.plan.worker;
     let first = Number.NEGATIVE_INFINITY;
     for (const { at } of this.#unasked) if (at - first >= electionTimeoutMinMillis) first = at;
@@ -161,8 +161,9 @@ export class ElectionChecks {
       sets.some((configuration) => elects(configuration, saying(told, what)));
     const lower = byQuorum(({ term }) => term < message.term);
     demand(lower, 'term-not-from-majority', () => `${this.#name} asks for ${message.term}`);
-    const { isForesworn } = this.#world.rules; // After a quorum lost entries, a candidate may stay below the best tail.
-    const covered = isForesworn || byQuorum(({ tail }) => notBehind(message.tail, tail));
+    // After a quorum lost entries, a candidate may stay below the best tail.
+    const { mayHaveLostCommits } = this.#world.rules;
+    const covered = mayHaveLostCommits || byQuorum(({ tail }) => notBehind(message.tail, tail));
     demand(covered, 'candidate-not-caught-up', () => `${this.#name} asks with ${describeId(message.tail)}`);
   }
 

@@ -1,7 +1,7 @@
 /**
- * Measures how long a cluster has no leader after it loses its leader, as §9.3 of Ongaro's thesis does. A broadcast takes
- * 15 ms, and the leader is lost at a random moment between two heartbeats. Either the leader falls silent, which is
- * measured for several ranges of the election timeout, or its connections close (R9).
+ * Measures how long a cluster has no leader after it loses its leader, as §9.3 of Ongaro's thesis does. A broadcast
+ * takes 15 ms, and the leader is lost at a random moment between two heartbeats. Either the leader falls silent, which
+ * is measured for several ranges of the election timeout, or its connections close (R9).
  */
 
 import type { Cores } from './cores.ts';

@@ -277,7 +277,10 @@ export class EngineDisk implements ScribeDisk {
     throw new Violation('recovery-differs', this.#difference);
   }
 
-  /** The engine must either refuse the disk, or report the damage and keep the rest. It must never lose a record silently. */
+  /**
+   * The engine must either refuse the disk, or report the damage and keep the rest. It must never lose a record
+   * silently.
+   */
   spoil(random: Random): string {
     this.#engine.crash(random.integer(0, 2 ** 32));
     this.#engine.rot(random.integer(0, 2 ** 32));
@@ -357,7 +360,9 @@ export class EngineDisk implements ScribeDisk {
     return batches;
   }
 
-  /** Reads from the engine. Returns no bytes if the read meets damage, or if the range is not durable or was dropped. */
+  /**
+   * Reads from the engine. Returns no bytes if the read meets damage, or if the range is not durable or was dropped.
+   */
   #readable(from: number, maxBytes: number): Uint8Array {
     try {
       return this.#engine.read(from, maxBytes);

@@ -3,9 +3,10 @@
  * calls such entries chosen, as Paxos does.
  *
  * A scribe accepts an entry if it appends the entry durably while its durable term is the entry's term. An entry is
- * chosen once a commit quorum has accepted it, and all entries before it are then chosen too. This is Raft's commit rule.
- * The quorum may be of any configuration that was in force in the leader's log since that log held the entry (Raft §6).
- * A chosen entry stays chosen through all later truncations, votes and crashes, and nothing may contradict it.
+ * chosen once a commit quorum has accepted it, and all entries before it are then chosen too. This is Raft's commit
+ * rule. The quorum may be of any configuration that was in force in the leader's log since that log held the entry
+ * (Raft §6). A chosen entry stays chosen through all later truncations, votes and crashes, and nothing may contradict
+ * it.
  */
 
 import type { Configuration } from '../../src/core/types.ts';
@@ -42,8 +43,8 @@ export class Ghost {
   }
 
   /**
-   * A scribe whose durable term is `node.term` has durably appended `node`; the log of that term's leader ends at `tip`.
-   * Returns whether anything new was chosen.
+   * A scribe whose durable term is `node.term` has durably appended `node`; the log of that term's leader ends at
+   * `tip`. Returns whether anything new was chosen.
    */
   accepted(storageUuid: string, node: LogNode, tip: LogNode): boolean {
     let inTerm = this.#accepted.get(node.term);
@@ -57,7 +58,9 @@ export class Ghost {
     return this.consider(node.term, tip);
   }
 
-  /** Chooses all that a quorum has accepted in `term`, whose leader's log ends at `tip`. Returns whether any was new. */
+  /**
+   * Chooses all that a quorum has accepted in `term`, whose leader's log ends at `tip`. Returns whether any was new.
+   */
   consider(term: number, tip: LogNode): boolean {
     const inTerm = this.#accepted.get(term);
     if (inTerm === undefined) return false;

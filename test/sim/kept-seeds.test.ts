@@ -1,6 +1,6 @@
 /**
- * Regression seeds from test/seeds/kept.json. Each seed once broke an invariant, through a real bug or a mutant, and has
- * been shrunk to the faults that mattered.
+ * Regression seeds from test/seeds/kept.json. Each seed once broke an invariant, through a real bug or a mutant, and
+ * has been shrunk to the faults that mattered.
  */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';

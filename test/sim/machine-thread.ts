@@ -86,7 +86,10 @@ export class SimulatedThread implements ApplyTarget {
   }
 }
 
-/** Keeps a fingerprint of the applied commands. The result of a command is the command, and of a numbered call its index. */
+/**
+ * Keeps a fingerprint of the applied commands. The result of a command is the command, and of a numbered call its
+ * index.
+ */
 class SimulatedMachine implements StateMachine {
   /** Fingerprint of all commands applied, in order. */
   state = 0;

@@ -78,7 +78,9 @@ export class Operations {
     operation.settled(operation);
   }
 
-  /** Checks the final log. Each write is there at most once, an acknowledged write at its index, a refused write never. */
+  /**
+   * Checks the final log. Each write is there at most once, an acknowledged write at its index, a refused write never.
+   */
   check(committed: readonly LogNode[]): void {
     const at = new Map<number, number>();
     for (const node of committed) {

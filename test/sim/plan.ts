@@ -144,7 +144,9 @@ const TIMERS = [
   [2000, 10_000, 20_000],
 ] as const;
 
-/** Adapts a plan for a long run: about half an hour with little load, slow timers, and a long fault every few minutes. */
+/**
+ * Adapts a plan for a long run: about half an hour with little load, slow timers, and a long fault every few minutes.
+ */
 export function longRun(plan: Plan, random: Random): Plan {
   const [heartbeatMillis, electionTimeoutMinMillis, electionTimeoutMaxMillis] = random.pick(TIMERS);
   const kinds = random.subset(PICKED, 0.5);

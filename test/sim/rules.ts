@@ -23,19 +23,21 @@ export class Rules {
   /** The votes that were granted, by term and scribe: to which worker, and where the scribe's log ended. */
   readonly #grants = new Map<number, Map<string, { readonly incarnation: string; readonly tip: LogNode | null }>>();
 
-  #isForesworn = false;
+  #mayHaveLostCommits = false;
 
   constructor(ghost: Ghost) {
     this.ghost = ghost;
   }
 
-  /** Switches off the checks of committed entries, because a quorum of disks was rolled back and entries may be lost. */
-  foreswear(): void {
-    this.#isForesworn = true;
+  /**
+   * Switches off the checks of committed entries, because a quorum of disks was rolled back and entries may be lost.
+   */
+  allowLostCommits(): void {
+    this.#mayHaveLostCommits = true;
   }
 
-  get isForesworn(): boolean {
-    return this.#isForesworn;
+  get mayHaveLostCommits(): boolean {
+    return this.#mayHaveLostCommits;
   }
 
   get elections(): number {
@@ -96,7 +98,7 @@ export class Rules {
 
   /** An append became durable on a scribe whose durable term is the entry's. */
   accepted(storageUuid: string, node: LogNode): void {
-    if (this.#isForesworn) return;
+    if (this.#mayHaveLostCommits) return;
     const known = this.ghost.nodes.length;
     if (this.ghost.accepted(storageUuid, node, this.#leaders.get(node.term)?.tip ?? node)) this.#completeAll(known);
   }
@@ -115,7 +117,7 @@ export class Rules {
 
   /** Checks Raft's Leader Completeness: the leader has all that earlier terms chose, up to ghost position `newest`. */
   #complete(leader: Leadership, newest: number): void {
-    if (this.#isForesworn) return;
+    if (this.#mayHaveLostCommits) return;
     let at = newest;
     while (at >= 0 && (this.ghost.chosenIn[at] as number) >= leader.term) at--;
     const node = this.ghost.nodes[at];
@@ -129,7 +131,7 @@ export class Rules {
 
   /** Checks a server's statement that the log is committed up to `index`. */
   committed(index: number, who: () => string): void {
-    if (this.#isForesworn) return;
+    if (this.#mayHaveLostCommits) return;
     demand(
       index <= this.ghost.tip.lastIndex,
       'commit-not-chosen',
@@ -139,7 +141,7 @@ export class Rules {
 
   /** Checks a server's statement that the entry with this index and term is committed. */
   committedEntry(index: number, term: number, who: () => string): void {
-    if (index === 0 || this.#isForesworn) return;
+    if (index === 0 || this.#mayHaveLostCommits) return;
     this.committed(index, who);
     const node = covering(this.ghost.tip, index);
     demand(node?.term === term, 'commit-not-chosen', () => `${who()} says ${describeId({ index, term })}`);

@@ -1,6 +1,6 @@
 /**
- * The protocol simulator (docs/internals/testing/simulator.md). It runs the real cores and drivers of a whole cluster in
- * one thread, with simulated time, network and disks (world.ts). Every choice comes from one seed, so a run can be
+ * The protocol simulator (docs/internals/testing/simulator.md). It runs the real cores and drivers of a whole cluster
+ * in one thread, with simulated time, network and disks (world.ts). Every choice comes from one seed, so a run can be
  * repeated exactly. Checkers watch every step and message, and throw a `Violation` when an invariant breaks.
  *
  * This file runs one seed, in three phases:
@@ -141,7 +141,9 @@ class Run {
     return this.#kind === 'rot' || isThird;
   }
 
-  /** Destroys every copy of an entry. All workers must report the halt within twice the time allowed for an election. */
+  /**
+   * Destroys every copy of an entry. All workers must report the halt within twice the time allowed for an election.
+   */
   #halt(): void {
     const { world } = this;
     const timeout = world.plan.worker.electionTimeoutMaxMillis;
@@ -154,7 +156,8 @@ class Run {
     );
     this.#for(5 * timeout, () => !halt.isTold()); // The cluster must stay halted.
     halt.end();
-    // All workers have restarted. The time that they need to apply the log does not count against the bounds of healing.
+    // All workers have restarted. The time that they need to apply the log does not count against the bounds of
+    // healing.
     const { nodes, tip } = world.rules.ghost;
     const isApplied = (): boolean => world.liveWorkers.some(({ appliedIndex }) => appliedIndex >= tip.lastIndex);
     this.#for(10 * timeout + nodes.length * world.plan.applyMillis, isApplied);

@@ -1,6 +1,6 @@
 /**
- * Helpers for scripted scenarios. A scene is one script that is played in a new world. Its result is the script's outcome
- * or the invariant that broke, together with the last events.
+ * Helpers for scripted scenarios. A scene is one script that is played in a new world. Its result is the script's
+ * outcome or the invariant that broke, together with the last events.
  */
 import type { Cores } from './cores.ts';
 import type { Plan } from './plan.ts';
@@ -33,7 +33,10 @@ export function playScene<Outcome>(
   }
 }
 
-/** Plays seeds 1 to `seeds` and returns their outcomes. Fails with the last events of the first that breaks an invariant. */
+/**
+ * Plays seeds 1 to `seeds` and returns their outcomes. Fails with the last events of the first that breaks an
+ * invariant.
+ */
 export const outcomesOf = <Outcome>(seeds: number, play: (seed: number) => Scene<Outcome>): Outcome[] =>
   Array.from({ length: seeds }, (_, at) => {
     const { violation, outcome, lines } = play(at + 1);
@@ -62,7 +65,9 @@ export const calm =
     worker: { ...plan.worker, maxFedLearners: 64, maxUnappliedBytes: 1 << 20, ...worker },
   });
 
-/** Like `calm`, for scenes that measure time: no clients, clock drift, late messages or filler entries, and fixed disks. */
+/**
+ * Like `calm`, for scenes that measure time: no clients, clock drift, late messages or filler entries, and fixed disks.
+ */
 export const even: typeof calm = (changes, worker) =>
   calm(
     {

@@ -1,6 +1,6 @@
 /**
- * Checks every message and record of a scribe against its disk and against its leader's log. The checks do not trust the
- * scribe's core. They read its public state mainly to compare that state with the records that it wrote.
+ * Checks every message and record of a scribe against its disk and against its leader's log. The checks do not trust
+ * the scribe's core. They read its public state mainly to compare that state with the records that it wrote.
  */
 import type { Persist } from '../../src/core/effects.ts';
 import type { AppendReply, Message, PeerKey, ProbeReply, Read, ReadReply, VoteReply } from '../../src/core/messages.ts';
@@ -131,7 +131,7 @@ export class ScribeChecks {
         break;
       case 'commitConflict':
         demand(
-          this.#world.rules.isForesworn,
+          this.#world.rules.mayHaveLostCommits,
           'halted-without-loss',
           () => `${this.#name} reports a commit conflict to ${to}`,
         );
@@ -142,8 +142,8 @@ export class ScribeChecks {
   }
 
   /**
-   * R1, R3, R4: a scribe votes once in a term, and makes the vote durable before it sends it. The candidate's log must not
-   * be behind the scribe's, including the entries that are still being written.
+   * R1, R3, R4: a scribe votes once in a term, and makes the vote durable before it sends it. The candidate's log must
+   * not be behind the scribe's, including the entries that are still being written.
    */
   #vote(to: PeerKey, reply: VoteReply): void {
     const { hardState, tip } = this.#image;
@@ -183,7 +183,10 @@ export class ScribeChecks {
     demand(!draining || this.#leads(reply.requestTerm), 'vote-before-drain', () => tails);
   }
 
-  /** R3, R4, R14: a scribe acknowledges only durable entries of that leader's log, and never to a leader of an older term. */
+  /**
+   * R3, R4, R14: a scribe acknowledges only durable entries of that leader's log, and never to a leader of an older
+   * term.
+   */
   #acknowledgement(to: PeerKey, reply: AppendReply): void {
     const { hardState } = this.#image;
     demand(
@@ -239,7 +242,9 @@ export class ScribeChecks {
     demand(!denied, 'unknown-denied', () => `${this.#name} says ${outcome} after ${describeId(prev)}`);
   }
 
-  /** R29: a scribe answers `unknown` only for damage that it has found, since a worker may halt on that answer (R31). */
+  /**
+   * R29: a scribe answers `unknown` only for damage that it has found, since a worker may halt on that answer (R31).
+   */
   #cannotRead(index: number): void {
     const node = this.#written.at(index);
     const isFound = node !== undefined && this.#found.has(node);
@@ -317,7 +322,10 @@ export class ScribeChecks {
   }
 }
 
-/** Whether the batch holds the entry after `prev`, in a log that has `prev`. A batch is never split, so it may hold `prev`. */
+/**
+ * Whether the batch holds the entry after `prev`, in a log that has `prev`. A batch is never split, so it may hold
+ * `prev`.
+ */
 const goesOnFrom = (prev: EntryId, { firstIndex, lastIndex, term, previous }: LogNode): boolean =>
   firstIndex === prev.index + 1
     ? sameId(idOf(previous), prev)

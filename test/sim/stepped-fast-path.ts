@@ -1,6 +1,6 @@
 /**
- * Runs the real C++ logic of the fast path without its thread (native/link/fast_path_thread.cc). The caller supplies the
- * time and the events.
+ * Runs the real C++ logic of the fast path without its thread (native/link/fast_path_thread.cc). The caller supplies
+ * the time and the events.
  */
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
@@ -64,7 +64,9 @@ export class SteppedFastPath {
     return progress;
   }
 
-  /** Offers a frame of the lent link. If the fast path refuses the frame, this hands the grant back and returns false. */
+  /**
+   * Offers a frame of the lent link. If the fast path refuses the frame, this hands the grant back and returns false.
+   */
   takes(frame: Uint8Array): boolean {
     const granted = this.#granted;
     if (granted?.rule.take(granted.effects, frame, this.#now()) === true) return true;

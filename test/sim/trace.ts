@@ -6,7 +6,10 @@ import { describeId } from './log-tree.ts';
 export const LEGEND = `legend: time in ms · a, b, … scribes · w0, w1, … workers (…:xxxx an incarnation) · x <- y: x receives from y
         T term · i@t the entry with index i and term t · +n batches carried`;
 
-/** For example `7@3 a b c (c1 v3), out b c d`: the entry, the voters, any explicit quorum sizes, and the outgoing voters. */
+/**
+ * For example `7@3 a b c (c1 v3), out b c d`: the entry, the voters, any explicit quorum sizes, and the outgoing
+ * voters.
+ */
 function describeConfiguration({ id, configuration: { outgoing, target, ...now } }: LoggedConfiguration): string {
   const names = ({ scribes, quorums }: Voters): string =>
     [...scribes.map(({ scribeId }) => scribeId), ...(quorums ? [`(c${quorums.commit} v${quorums.vote})`] : [])].join(

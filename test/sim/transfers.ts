@@ -1,6 +1,6 @@
 /**
- * P38: asks the leader again and again to transfer its leadership, sometimes to a worker that is paused or cut off. Every
- * transfer must end within an election timeout: either another worker leads, or the old leader continues.
+ * P38: asks the leader again and again to transfer its leadership, sometimes to a worker that is paused or cut off.
+ * Every transfer must end within an election timeout: either another worker leads, or the old leader continues.
  */
 import type { Random } from '../../src/tools/stress/random.ts';
 import { demand } from './violation.ts';

@@ -1,4 +1,6 @@
-/** The error that stops a run when an invariant breaks. docs/internals/testing/invariants.md explains the invariants. */
+/**
+ * The error that stops a run when an invariant breaks. docs/internals/testing/invariants.md explains the invariants.
+ */
 export class Violation extends Error {
   readonly invariant: string;
 

@@ -1,6 +1,6 @@
 /**
- * Checks every step and message of a worker. A worker leads only in a term in which it was elected. Its log is a log that
- * some leader built, and it sends only that log. It applies exactly the committed entries, in order and once each.
+ * Checks every step and message of a worker. A worker leads only in a term in which it was elected. Its log is a log
+ * that some leader built, and it sends only that log. It applies exactly the committed entries, in order and once each.
  */
 import type { WorkerEffects } from '../../src/core/effects.ts';
 import type { Append, Message } from '../../src/core/messages.ts';
@@ -160,7 +160,7 @@ export class WorkerChecks {
         () => `${this.#name} applies ${describeId(idOf(node))} after ${describeId(idOf(this.#handedOut))}`,
       );
       demand(
-        this.#world.rules.isForesworn || this.#world.rules.ghost.holds(node),
+        this.#world.rules.mayHaveLostCommits || this.#world.rules.ghost.holds(node),
         'applied-not-chosen',
         () => `${this.#name} applies ${describeId(idOf(node))}`,
       );

@@ -1,6 +1,6 @@
 /**
- * A simulated worker process. It runs the real driver and core, with simulated links, time and state machine thread. The
- * clients' operations go through the driver as commands and queries. Nothing in the process survives a crash.
+ * A simulated worker process. It runs the real driver and core, with simulated links, time and state machine thread.
+ * The clients' operations go through the driver as commands and queries. Nothing in the process survives a crash.
  */
 
 import { silentLogger } from '../../src/base/log.ts';
@@ -33,8 +33,8 @@ import { WorkerChecks } from './worker-checks.ts';
 import type { World } from './world.ts';
 
 /**
- * R31: a candidate may halt at an entry only if a scribe has told it that the entry is unreadable. A worker may report a
- * missing committed entry only if a quorum of disks has really lost entries.
+ * R31: a candidate may halt at an entry only if a scribe has told it that the entry is unreadable. A worker may report
+ * a missing committed entry only if a quorum of disks has really lost entries.
  */
 class HaltChecks {
   readonly #world: World;
@@ -64,7 +64,11 @@ class HaltChecks {
   stepped(): void {
     const { halted, missingEntry, role } = this.#core;
     if (missingEntry !== null) {
-      demand(this.#world.rules.isForesworn, 'halted-without-loss', () => `${this.#name}, by ${missingEntry.knownBy}`);
+      demand(
+        this.#world.rules.mayHaveLostCommits,
+        'halted-without-loss',
+        () => `${this.#name}, by ${missingEntry.knownBy}`,
+      );
       return;
     }
     if (halted !== null && halted !== this.#halted) {
@@ -383,10 +387,12 @@ export class WorkerHost extends Host {
   }
   #answersAt = 0;
 
-  /** Checks the product's main promise when a write is acknowledged: the write is durable on a commit quorum of disks. */
+  /**
+   * Checks the product's main promise when a write is acknowledged: the write is durable on a commit quorum of disks.
+   */
   #durableOnQuorum(index: number): void {
     const { scribes, rules } = this.world;
-    if (rules.isForesworn) return;
+    if (rules.mayHaveLostCommits) return;
     const node = covering(rules.ghost.tip, index);
     const term = node?.term ?? 0;
     const holders = scribes.filter(({ disk }) => disk.image.holds({ index, term }));

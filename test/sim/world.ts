@@ -120,7 +120,9 @@ export class World {
     return includes(this.members, storageUuid);
   }
 
-  /** The scribes that a new worker is given: the newest committed configuration, or sometimes the previous one (R28). */
+  /**
+   * The scribes that a new worker is given: the newest committed configuration, or sometimes the previous one (R28).
+   */
   #contact(): LoggedConfiguration {
     const [newest, before] = this.rules.ghost.configurations as [Configuration, Configuration | undefined];
     const configuration = this.faultsOver || before === undefined || this.random.chance(0.7) ? newest : before;
@@ -168,7 +170,9 @@ export class World {
     return reached.some(({ disk }) => disk.image.base !== null) ? this.random.pick(reached) : null;
   }
 
-  /** Restarts each worker that knows none of the current members, with a newer list of scribes, as an operator would. */
+  /**
+   * Restarts each worker that knows none of the current members, with a newer list of scribes, as an operator would.
+   */
   rescueWorkers(): void {
     for (const site of this.workers) {
       const known = site.process?.core.scribes ?? [];

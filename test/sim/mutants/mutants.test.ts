@@ -1,4 +1,6 @@
-/** Checks that the simulator catches each mutant of the core, by the expected invariant and within `MAX_SEEDS` seeds. */
+/**
+ * Checks that the simulator catches each mutant of the core, by the expected invariant and within `MAX_SEEDS` seeds.
+ */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,7 +14,9 @@ import { loadPatched, withoutAssertions } from './patched-core.ts';
 /** About one seed in three hundred catches the rarest mutant. A change to the core changes which seeds those are. */
 const MAX_SEEDS = 3000;
 
-/** Seeds that have caught rare mutants, by mutant name. They are tried first, but a change to the core may spoil them. */
+/**
+ * Seeds that have caught rare mutants, by mutant name. They are tried first, but a change to the core may spoil them.
+ */
 const KNOWN: Readonly<Record<string, number>> = JSON.parse(
   readFileSync(join(ROOT, 'test', 'seeds', 'mutants.json'), 'utf8'),
 );

@@ -125,7 +125,9 @@ export const ROT_MUTANTS: readonly Mutant[] = [
   },
 ];
 
-/** One scribe cannot read an entry for a candidate. A second scribe supplies the entry, and crashes before the log ends. */
+/**
+ * One scribe cannot read an entry for a candidate. A second scribe supplies the entry, and crashes before the log ends.
+ */
 function loseSecondDonor(world: World): void {
   const [damaged, behind, second] = world.scribes as [ScribeSite, ScribeSite, ScribeSite];
   const worker = world.workers[0]!;

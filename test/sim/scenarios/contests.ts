@@ -107,8 +107,8 @@ export function restartLoop(
 }
 
 /**
- * P11: cuts off random sites one after another, and reconnects them in another order, `rounds` times. Afterwards a write
- * must be acknowledged as soon as after any other fault.
+ * P11: cuts off random sites one after another, and reconnects them in another order, `rounds` times. Afterwards a
+ * write must be acknowledged as soon as after any other fault.
  */
 export function swizzle(seed: number, rounds: number, cores: Cores): void {
   const world = started(seed, cores, quiet(3, 4));

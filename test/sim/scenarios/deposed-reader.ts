@@ -1,6 +1,6 @@
 /**
- * A leader with a lease (R22) is cut off, and keeps getting reads. Another worker is elected as soon as the scribes allow,
- * and writes. The old leader must never answer with stale data, which the invariant `stale-read` checks.
+ * A leader with a lease (R22) is cut off, and keeps getting reads. Another worker is elected as soon as the scribes
+ * allow, and writes. The old leader must never answer with stale data, which the invariant `stale-read` checks.
  *
  * Random seeds rarely reach the three variants: the old leader's connections close (R9), the scribes that promised the
  * lease restart (R10), or their promises reach the leader late.

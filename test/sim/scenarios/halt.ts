@@ -21,7 +21,10 @@ export class Halt {
   /** The workers that have reported the halt. */
   readonly #told = new Set<string>();
 
-  /** Returns null if only configurations are committed. Losing one of those would stop all voting, which is another case. */
+  /**
+   * Returns null if only configurations are committed. Losing one of those would stop all voting, which is another
+   * case.
+   */
   static of(world: World): Halt | null {
     const random = new Random(world.plan.seed + STREAM);
     const plain = world.rules.ghost.nodes.filter(({ batch }) => batch.configuration === undefined);

@@ -6,8 +6,8 @@ import { even, pass } from '../scene.ts';
 import { demand } from '../violation.ts';
 import { World } from '../world.ts';
 
-// The six links have twelve directions. Each direction is open or permanently cut, which gives 4,096 states. If a worker
-// reaches a majority in both directions, a write must commit within ten election timeouts (P07, P08).
+// The six links have twelve directions. Each direction is open or permanently cut, which gives 4,096 states. If a
+// worker reaches a majority in both directions, a write must commit within ten election timeouts (P07, P08).
 
 const LINK_STATES = 4096;
 const SCRIBES = 3;

@@ -1,6 +1,6 @@
 /**
- * Two scripted scenarios after which a cluster must serve again: the workers lose contact with all scribes for a moment,
- * and a faulty worker announces terms that are far ahead.
+ * Two scripted scenarios after which a cluster must serve again: the workers lose contact with all scribes for a
+ * moment, and a faulty worker announces terms that are far ahead.
  */
 
 import assert from 'node:assert/strict';

@@ -1,6 +1,6 @@
 /**
- * C01: simulated clients that number their calls in a session, as the real client does. The first answer to each call is
- * lost, so the call is sent again, often to another worker and while the first attempt is still in flight. The call
+ * C01: simulated clients that number their calls in a session, as the real client does. The first answer to each call
+ * is lost, so the call is sent again, often to another worker and while the first attempt is still in flight. The call
  * must be applied once, and both answers must be the same.
  */
 import { Session } from '../../../src/node/client/session.ts';

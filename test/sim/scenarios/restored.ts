@@ -65,7 +65,7 @@ class Restored {
     this.#putBack(this.#lossy, copies);
     if (variant === 'together') this.#loseNothing();
     else {
-      world.rules.foreswear();
+      world.rules.allowLostCommits();
       world.operations.forget();
       this.#start(this.#lossy);
       for (const site of world.workers) world.startWorker(site);

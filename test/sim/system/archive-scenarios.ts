@@ -1,4 +1,7 @@
-/** A simulated cluster archives while servers and the store fail. The archive is checked by what the store holds, and nothing else. */
+/**
+ * Scenarios in which a cluster archives while its servers and the archive store fail. The checks read the store
+ * directly, and do not rely on what the cluster says that it has archived.
+ */
 
 import { decodeCatalog, encodeCatalogQuery } from '../../../src/apps/logs/format/queries.ts';
 import createNamedLogs from '../../../src/apps/logs/state/machine.ts';
@@ -43,7 +46,9 @@ export async function start(
   return { world, random, cluster };
 }
 
-/** From now on, the site may be lost after any put. */
+/**
+ * Checks after every later put that the archive has no hole, because the whole cluster might be lost at that moment.
+ */
 export function demandNoHoles(scene: Scene): void {
   scene.world.bucket.stored = (key) =>
     scene.world.spawn(async () => {
@@ -52,8 +57,8 @@ export function demandNoHoles(scene: Scene): void {
     });
 }
 
-/** The store is away, slow or unreliable while `meanwhile` runs. */
-export async function withSickStore(
+/** While `meanwhile` runs, the store fails the share `failing` of its requests, and may be slow. */
+export async function withFailingStore(
   { world, random }: Scene,
   failing: number,
   meanwhile: () => Promise<void>,
@@ -67,7 +72,8 @@ export async function withSickStore(
   world.note('the store is cured');
 }
 
-export async function demandLevel(scene: Scene): Promise<void> {
+/** Waits until the archive has every committed entry and the newest snapshot. */
+export async function demandArchiveCaughtUp(scene: Scene): Promise<void> {
   const { world, cluster } = scene;
   const isLevel = await world.until(60_000, async () => {
     const { commitIndex } = leaderOf(cluster) ?? {};
@@ -78,7 +84,7 @@ export async function demandLevel(scene: Scene): Promise<void> {
   demand(isLevel, 'archive-stalls', () => JSON.stringify(archiveStats(leaderOf(cluster))));
 }
 
-/** Each worker that follows puts one mark into the folder, some seconds after its start. */
+/** Checks that each learner puts a mark into the archive, which it does some seconds after its start. */
 async function demandMarks(scene: Scene): Promise<void> {
   const areThere = await scene.world.until(10_000, async () => {
     for (const status of scene.cluster.workers.flatMap(({ node }) => node?.status() ?? []))
@@ -101,7 +107,9 @@ async function* batchesAfter(archive: Archive, index: number): AsyncGenerator<[B
   }
 }
 
-/** Every acknowledged command after the entry `index` is there, at its place; and so are snapshots and code. */
+/**
+ * Checks that the archive has every acknowledged command after entry `index`, readable snapshots, and all their code.
+ */
 export async function demandCommands(scene: Scene, { told, commandBytes }: Workload, index: number): Promise<void> {
   const archive = archiveOf(scene);
   const batches: Batch[] = [];
@@ -124,7 +132,10 @@ export async function demandCommands(scene: Scene, { told, commandBytes }: Workl
   for (const { hash } of codes) demand(bundles.has(hash), 'not-archived', () => `the code ${hash}`);
 }
 
-/** Scribes keep what the store lacks, through their own restarts, and every leader goes on where the last one stopped. */
+/**
+ * Scribes must keep the entries that the archive lacks, even through their own restarts. Each new leader must continue
+ * the archive where the previous leader stopped.
+ */
 export async function archive(world: World): Promise<void> {
   const scene = await start(world);
   const { random, cluster } = scene;
@@ -135,28 +146,28 @@ export async function archive(world: World): Promise<void> {
   const { index } = workload.told.at(-1)!;
   await world.sleep(2000);
   demand((await endOf(scene)) >= index, 'archive-lags', () => `entry ${index} is not there after 2 s`);
-  await withSickStore(scene, 1, async () => {
+  await withFailingStore(scene, 1, async () => {
     await workload.demandWrites(2 * ROUND, 'store-hinders', 20_000);
     await disturb(scene);
     await workload.demandWrites(ROUND / 2, PROGRESS);
     const isTold = await world.until(15_000, async () => (await cluster.alarms()).includes('late-archive'));
     demand(isTold, 'healthy-while-archive-fails', () => 'no alarm');
   });
-  await withSickStore(scene, random.pick([0, 0.1]), async () => {
+  await withFailingStore(scene, random.pick([0, 0.1]), async () => {
     for (let round = 0; round < 2; round++) await disturb(scene);
   });
   await workload.rest();
-  await demandLevel(scene);
+  await demandArchiveCaughtUp(scene);
   await demandCommands(scene, workload, 0);
   await dropLog({ ...scene, workload });
-  await demandLevel(scene);
+  await demandArchiveCaughtUp(scene);
   await demandMarks(scene);
   const { puts } = world.bucket;
   await world.sleep(10_000);
   demand(world.bucket.puts === puts, 'idle-uploads', () => `${world.bucket.puts - puts} puts`);
 }
 
-/** The archive is turned on late. Then the store is away for longer than the scribes can wait. */
+/** The archive is turned on late. Then the store fails for longer than the scribes can keep their logs. */
 export async function archiveGaps(world: World): Promise<void> {
   const stage = await begin(world, { ballastBytes: 0 });
   const { cluster, workload, random } = stage;
@@ -168,19 +179,19 @@ export async function archiveGaps(world: World): Promise<void> {
   cluster.startAll();
   await workload.demandWrites(20, PROGRESS);
   demand(await world.until(20_000, async () => (await endOf(stage)) > 0), 'archive-stalls', () => 'it never begins');
-  await withSickStore(stage, 1, async () => {
+  await withFailingStore(stage, 1, async () => {
     const end = await endOf(stage);
     for (const disk of isDiskSmall ? cluster.scribes.map((it) => cluster.diskOf(it)) : [])
       disk.capacityBytes = disk.usedBytes + 4 * SNAPSHOT_LOG_BYTES;
     const isDropped = () => cluster.scribes.every(({ node }) => (node?.status().logStart.index ?? 0) > end + ROUND);
     demand(await world.until(120_000, isDropped), 'log-unbounded', () => 'the scribes wait for the archive');
-    // The leader has it all in memory still.
+    // The leader still has the dropped entries in memory, so it must be restarted for a gap to arise.
     for (const worker of cluster.workers) cluster.kill(worker);
     cluster.startAll();
     await workload.demandWrites(20, 'store-hinders');
   });
   await workload.rest();
-  await demandLevel(stage);
+  await demandArchiveCaughtUp(stage);
   const spans = spansOf(await listingOf(archiveOf(stage)));
   await demandCommands(stage, workload, spans.at(-1)!.first.index);
   await workload.check();
@@ -190,7 +201,9 @@ export async function archiveGaps(world: World): Promise<void> {
   demand((await cluster.alarms()).includes('archive-gap'), 'gap-not-told', () => 'no alarm');
 }
 
-/** The store is put back to an older copy, and then emptied. Puts go on to succeed, so only looking shows it. */
+/**
+ * The store is rolled back to an older copy, and later emptied. Puts still succeed, so the leader must read to notice.
+ */
 export async function archiveLosses(world: World): Promise<void> {
   const scene = await start(world);
   const { random, cluster } = scene;
@@ -202,7 +215,7 @@ export async function archiveLosses(world: World): Promise<void> {
     await workload.demandWrites(10, PROGRESS);
     await workload.rest();
     await world.sleep(15_000);
-    await demandLevel(scene);
+    await demandArchiveCaughtUp(scene);
   };
   await write();
   for (const copy of [new Map(objects), new Map<string, Buffer>()]) {
@@ -223,7 +236,9 @@ export async function archiveLosses(world: World): Promise<void> {
   demand(isTold, 'gap-not-told', () => 'the archive has lost what no scribe has, and nothing shows it');
 }
 
-/** A cluster that writes little runs for a minute on each of five days, and keeps two. Nobody asks for a snapshot. */
+/**
+ * A cluster writes a little on each of five days, with a retention of two days. No snapshot is requested from outside.
+ */
 export async function archiveRetention(world: World): Promise<void> {
   const scene = await start(world, (cluster) => {
     cluster.workerOptions = { archive: { ...ARCHIVE, retentionDays: 2 } };
@@ -238,7 +253,7 @@ export async function archiveRetention(world: World): Promise<void> {
     firstOfDay.push(workload.told.at(-10)!.index);
     await workload.rest();
     await world.sleep(70_000);
-    await demandLevel(scene);
+    await demandArchiveCaughtUp(scene);
     for (const server of [...cluster.scribes, ...cluster.workers]) cluster.kill(server);
     world.jumpedMillis += DAY_MILLIS;
     if (day < 4) cluster.startAll();
@@ -250,7 +265,7 @@ export async function archiveRetention(world: World): Promise<void> {
   await demandCommands(scene, workload, index);
 }
 
-/** Data blobs are merged and trimmed away while the store cannot take them. A restore to any entry still finds all that it needs. */
+/** Data blobs are merged and trimmed while the store fails. The archive must still allow a restore to every entry. */
 export async function archivedDataBlobs(world: World): Promise<void> {
   const scene = await start(world, (cluster) => {
     const flushing = { flushBytes: 64 * 1024, flushMillis: 500 };
@@ -262,21 +277,21 @@ export async function archivedDataBlobs(world: World): Promise<void> {
   await workload.write();
   await workload.demandWrites(200 * 1024, PROGRESS);
   for (const failing of [1, 0.1])
-    await withSickStore(scene, failing, async () => {
+    await withFailingStore(scene, failing, async () => {
       await workload.demandWrites(300 * 1024, 'store-hinders');
       await snapshot(scene);
       await disturb(scene);
     });
   await workload.rest();
   await world.sleep(3000);
-  await demandLevel(scene);
+  await demandArchiveCaughtUp(scene);
   const live = await demandDataBlobs(archiveOf(scene));
   const held = () => cluster.scribes.map(({ node }) => node?.status().dataBlobs.held ?? 0);
   const isBounded = await world.until(30_000, () => held().every((count) => count <= live));
   demand(isBounded, 'data-blobs-unbounded', () => `${held()} data blobs are held, ${live} are live`);
 }
 
-/** Replays the archive, and asks the state which data blobs it needs after each batch. Resolves with their number at the end. */
+/** Replays the archive, and checks after each batch that the live data blobs are stored. Returns their final number. */
 async function demandDataBlobs(archive: Archive): Promise<number> {
   const { snapshots, dataBlobs: stored } = await listingOf(archive);
   const machine = createNamedLogs();

@@ -1,17 +1,20 @@
-/** P34: clocks are set wrong, one by one and all together. The log's time is checked by the timestamps of records, and by what expires. */
+/**
+ * P34: scenarios in which wall clocks are wrong, singly or all together. They observe the log's time through the
+ * timestamps of records, and through what expires.
+ */
 import { DAY_MILLIS } from '../../../src/ops/archive/plan/retention.ts';
 import { spansOf } from '../../../src/ops/archive/plan/spans.ts';
 import { archiveStats } from '../../../src/ops/archive/service/status.ts';
 import { listingOf } from '../../ops/archive/listing.ts';
 import { demand } from '../violation.ts';
-import { archiveOf, demandLevel, leaderOf, start } from './archive-scenarios.ts';
+import { archiveOf, demandArchiveCaughtUp, leaderOf, start } from './archive-scenarios.ts';
 import { Cluster, type Server } from './cluster.ts';
 import type { SystemMutant } from './mutants.ts';
 import { begin, exportSnapshot, restoreExport, snapshot } from './stage.ts';
 import type { World } from './world.ts';
 
 const WEEKS = 21 * DAY_MILLIS;
-/** A step of a clock is known to the workers after this time. */
+/** The workers learn within this time that a clock has jumped. */
 const NOTICE_MILLIS = 400;
 
 /** A quiet cluster with a named log that keeps its records for a week. */
@@ -43,14 +46,14 @@ async function startTimed(world: World, scribes: number) {
     const isRight = async () => (await cluster.alarms()).includes('wrong-log-time') === isDue;
     demand(await world.until(3000, isRight, 1000), 'wrong-alarms', () => `${world.trace.at(-1)}`);
   };
-  /** All other clocks are right. */
+  /** Makes the clocks of these servers wrong by `millis`, and all other clocks right. */
   const setWrong = async (servers: readonly Server<unknown>[], millis = 0): Promise<void> => {
     world.clockErrors.clear();
     await world.sleep(NOTICE_MILLIS);
     for (const { name } of servers) world.clockErrors.set(name, millis);
     world.note(`fault: the clocks of [${servers.map(({ name }) => name)}] are off by ${millis} ms`);
   };
-  /** The next leader has seen no entry being made. */
+  /** Restarts all workers, so that the next leader has only the log and the clocks to go by. */
   const replaceWorkers = (): void => {
     for (const worker of cluster.workers) cluster.kill(worker);
     for (const worker of cluster.workers) cluster.startWorker(worker);
@@ -59,7 +62,7 @@ async function startTimed(world: World, scribes: number) {
   return { cluster, log, stamp, demandRightTime, demandAlarm, setWrong, replaceWorkers };
 }
 
-/** One host's clock is weeks off, also with scribes down. Then all step forward, and back. */
+/** One host's clock is wrong by weeks, also while scribes are down. Then all clocks jump forward, and later back. */
 export async function clocks(world: World): Promise<void> {
   const random = world.random.fork();
   const timed = await startTimed(world, random.pick([3, 3, 5]));
@@ -92,7 +95,7 @@ export async function clocks(world: World): Promise<void> {
   await demandRightTime('log-time-behind');
   demand((await log.status()).firstIndex === 1, 'record-lost', () => 'it has expired early');
 
-  // The whole cluster has been off for weeks. A leader knows that at its first entry.
+  // The whole cluster has been down for weeks. The new leader's first entry must already have the right time.
   await setWrong([]);
   for (const server of [...scribes, ...workers]) cluster.kill(server);
   world.jumpedMillis += WEEKS;
@@ -101,7 +104,7 @@ export async function clocks(world: World): Promise<void> {
   const isExpired = await world.until(15_000, async () => (await log.status()).firstIndex > 1);
   demand(isExpired, 'retention-not-kept', () => 'all clocks say that the time is up');
 
-  // All clocks are set back. Time goes on, but slower, until they have caught up.
+  // All clocks are set back. The log's time must keep advancing, but more slowly, until the clocks have caught up.
   const before = await stamp();
   world.jumpedMillis -= 10_800;
   await demandAlarm(true);
@@ -111,7 +114,7 @@ export async function clocks(world: World): Promise<void> {
   await demandAlarm(false);
 }
 
-/** With a single scribe, it takes its clock and the leader's. */
+/** With a single scribe, the log's time needs both the scribe's clock and the leader's. Neither may decide alone. */
 export async function loneClock(world: World): Promise<void> {
   const { cluster, stamp, demandRightTime, demandAlarm, setWrong, replaceWorkers } = await startTimed(world, 1);
   for (const servers of [cluster.scribes, cluster.workers]) {
@@ -130,7 +133,10 @@ export async function loneClock(world: World): Promise<void> {
   await demandAlarm(false);
 }
 
-/** A snapshot is taken by a worker whose clock is behind, and a scribe's is ahead. The log before it stays for its time. */
+/**
+ * A worker's clock is behind and a scribe's is ahead. The log before a snapshot must still be kept for its full
+ * retention.
+ */
 export async function agedSnapshot(world: World): Promise<void> {
   const stage = await begin(world, { ballastBytes: 0 }, 1);
   const { cluster, workload } = stage;
@@ -160,7 +166,7 @@ export async function restorersClock(world: World): Promise<void> {
   demand(!(await cluster.alarms()).includes('wrong-log-time'), 'one-clock-decides', () => 'the log is ahead');
 }
 
-/** An operator whose clock is ahead makes a cluster. Its archive, which is slow, begins when the cluster has really begun. */
+/** An operator whose clock is ahead creates a cluster. The times in its archive must still be the true times. */
 export async function foundersClock(world: World): Promise<void> {
   const before = world.wallMillis;
   world.bucket.maxDelayMillis = 500;
@@ -173,7 +179,7 @@ export async function foundersClock(world: World): Promise<void> {
     return Boolean(index);
   };
   await world.until(60_000, isArchived, 50);
-  await demandLevel(scene);
+  await demandArchiveCaughtUp(scene);
   const { first, last } = spansOf(await listingOf(archiveOf(scene)))[0]!;
   const isRight = before <= first.millis && last.millis <= world.wallMillis;
   demand(isRight, 'one-clock-decides', () => `the archive goes from ${first.millis} to ${last.millis}`);

@@ -1,4 +1,4 @@
-/** Starts, stops and asks the servers of a simulated cluster, by the same calls as a program would. */
+/** Starts, stops and queries the servers of a simulated cluster, through the same calls that an application uses. */
 import { pathToFileURL } from 'node:url';
 import type { Client, ClusterFile, WorkerNode } from '../../../src/index.ts';
 import { PortShare } from '../../../src/net/shared-port.ts';
@@ -13,7 +13,7 @@ import type { World } from './world.ts';
 
 export const SNAPSHOT_LOG_BYTES = 1024 * 1024;
 const HOST = '127.0.0.1';
-/** Long, since heartbeats are the greater part of a run's events. */
+/** The timeout is long because heartbeats make up most of the events of a run. */
 const ELECTION_TIMEOUT_MILLIS = 1000;
 const RESTART_MILLIS = 1000;
 
@@ -23,7 +23,7 @@ export interface Server<Node> {
   process: Process | null;
   /** Null until it has started. */
   node: Node | null;
-  /** Its own, besides those of all servers. */
+  /** This server's own options, in addition to the options of all servers. */
   options?: Pick<WorkerNodeOptions, 'zone' | 'leaderZone' | 'share'>;
 }
 
@@ -41,7 +41,7 @@ const addressOf = ({ port }: Server<unknown>): string => `${HOST}:${port}`;
 
 export class Cluster {
   readonly world: World;
-  /** Begins the names of its processes. Empty, or ends with a slash: see `Network`. */
+  /** The prefix of the cluster's process names. It is empty, or ends with a slash (see edges/network.ts). */
   readonly site: string;
   readonly scribes: Scribe[];
   readonly workers: Worker[];
@@ -113,7 +113,7 @@ export class Cluster {
     }
   }
 
-  /** It does not run yet. */
+  /** Adds a worker without starting it. */
   addWorker(): Worker {
     const worker = servers<WorkerNode>('w', 7201, this.workers.length + 1).at(-1) as Worker;
     this.workers.push(worker);
@@ -130,7 +130,7 @@ export class Cluster {
     );
   }
 
-  /** Replaces the module on the machine of a worker, whether it runs or not. */
+  /** Replaces the state machine's module on the worker's host, whether or not the worker is running. */
   install({ name }: Worker, image: Traits): URL {
     const path = `/simulated/${name}/ledger.js`;
     this.world.files.write(path, sourceOf(image));
@@ -144,20 +144,20 @@ export class Cluster {
     server.node = null;
   }
 
-  /** As a supervisor does it: asks first, and kills after a while. */
+  /** Stops a server as a supervisor would: it asks first, and kills the process after ten seconds. */
   async stop(server: Scribe | Worker): Promise<void> {
     this.world.note(`${server.name} is told to stop`);
     await Promise.race([server.node?.stop(), this.world.sleep(10_000)]);
     this.kill(server);
   }
 
-  /** A client in this process, or in a new one of this name. */
+  /** Connects a client in the given process, or in a new process with the given name. */
   connect(owner: Process | string): Promise<Client> {
     const process = typeof owner === 'string' ? new Process(this.world, this.site + owner) : owner;
     return process.load('node/client/client.js').Client.connect({ workers: this.workers.map(addressOf) });
   }
 
-  /** What `status`, `check` and the dashboard find wrong with the cluster. */
+  /** Returns the codes of the alarms that `status`, `check` and the dashboard would show. */
   async alarms(): Promise<readonly string[]> {
     const { ClusterWatch } = this.operator.load('ops/operator/monitor/cluster-status.js');
     const { clusterId, scribes } = this.contacts;

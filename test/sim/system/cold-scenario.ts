@@ -1,9 +1,10 @@
+/** Scenarios for tiering, in which scribes with small disks delete their copies of data blobs that the archive has. */
 import { logsStats } from '../../../src/apps/logs/server/status.ts';
 import type { ScriptoriumError } from '../../../src/index.ts';
 import { archiveStats } from '../../../src/ops/archive/service/status.ts';
 import { idOfFile } from '../../../src/storage/blobs/blob-files.ts';
 import { demand } from '../violation.ts';
-import { ARCHIVE, leaderOf, start, withSickStore } from './archive-scenarios.ts';
+import { ARCHIVE, leaderOf, start, withFailingStore } from './archive-scenarios.ts';
 import { LogWorkload } from './log-workload.ts';
 import { disturb, PROGRESS, replaceScribe, type Scene } from './stage.ts';
 import type { World } from './world.ts';
@@ -19,7 +20,7 @@ const codeOf = (call: Promise<unknown>): Promise<string | null> =>
     ({ code }: ScriptoriumError) => code,
   );
 
-/** No data blob is ever deleted on a scribe as cold unless the store has it. */
+/** Checks that the store has the newest data blob that is marked as cold. */
 function demandArchived({ world, cluster }: Scene): void {
   const stored = new Set([...world.bucket.objects.keys()].map((key) => Number(/\/packs\/(\d+)/.exec(key)?.[1])));
   const through = leaderOf(cluster)?.configuration.coldThrough ?? 0;
@@ -30,6 +31,7 @@ function demandArchived({ world, cluster }: Scene): void {
   );
 }
 
+/** More records are written than the disks hold, while servers and the store fail. No record may be lost. */
 export async function coldDataBlobs(world: World): Promise<void> {
   const scene = await start(world, (cluster) => {
     const flushing = { flushBytes: 128 * KIBIBYTE, flushMillis: 500 };
@@ -73,7 +75,7 @@ export async function coldDataBlobs(world: World): Promise<void> {
 
   await write(DISK_BYTES / 2);
   await disturb(scene);
-  await withSickStore(scene, 1, async () => {
+  await withFailingStore(scene, 1, async () => {
     let refusal: string | null = null;
     while (refusal === null) {
       refusal = await append();
@@ -93,7 +95,7 @@ export async function coldDataBlobs(world: World): Promise<void> {
     demand(code !== 'CORRUPT' && code !== 'RANGE_GONE', 'record-lost', () => `without the store, a read is ${code}`);
   });
   await write(DISK_BYTES / 2);
-  // Not before: against full disks, the retries of its clients would be most of the run.
+  // The workload starts only now. Against full disks, the retries of its clients would take up most of the run.
   await workload.write();
   await replaceScribe(scene, random.integer(0, cluster.scribes.length), () => write(DISK_BYTES / 8));
   shrinkDisks();

@@ -1,4 +1,7 @@
-/** What a restore means to named logs and timers: which of the positions that clients have kept still hold, and what may expire. */
+/**
+ * Scenarios that restore named logs and timers. They check which of the positions that clients remember are still valid
+ * after a restore, and what may expire.
+ */
 import { GROUP_OPERATION } from '../../../src/apps/logs/format/groups.ts';
 import { decodeAnswers, encodeOperation, type Operation } from '../../../src/apps/logs/format/operations.ts';
 import { ANYBODY } from '../../../src/apps/streams/http/access.ts';
@@ -32,7 +35,7 @@ const request = (handler: Handler, method: string, target: string, headers: Resp
     });
   });
 
-/** A program that has just started, with all ways to the cluster. */
+/** Starts a client process with access to commands, named logs and HTTP streams. */
 async function startUser({ world, cluster }: Scene) {
   const process = new Process(world, 'user');
   const client = await cluster.connect(process);
@@ -82,7 +85,7 @@ export async function restoreCluster(
   cluster.startAll();
 }
 
-/** Waits until the archive has everything, before and after. */
+/** Restores the cluster to `point`. Before and after the restore, it waits until the archive has everything. */
 async function restoreTo(scene: Scene, user: User, point: RestorePoint, hold = false): Promise<User> {
   await demandArchived(scene);
   user.process.kill();
@@ -92,7 +95,7 @@ async function restoreTo(scene: Scene, user: User, point: RestorePoint, hold = f
   return next;
 }
 
-/** Goes on with what one disk has, and with a hold. */
+/** Recovers a new cluster from the disk of one scribe, with a hold on expiry. */
 async function recoverFrom(scene: Scene, user: User, survivor: Scribe): Promise<User> {
   const { world, cluster } = scene;
   user.process.kill();
@@ -113,7 +116,7 @@ export async function rebuildFromSnapshot(scene: Scene): Promise<void> {
   cluster.startAll();
 }
 
-/** One round of writes, and all that their author has been told. */
+/** One round of writes, with all the positions and tokens that the writer received. */
 interface Step extends RestorePoint {
   readonly before: readonly Step[];
   readonly ends: readonly { readonly record: RecordId; readonly offset: string; readonly tag: string }[];
@@ -121,7 +124,7 @@ interface Step extends RestorePoint {
   readonly receipt: { readonly id: number; readonly index: number; readonly token: number };
 }
 
-/** The log `late` is made in this step, so a restore to an earlier one has it made again. */
+/** The step that creates the log `late`. After a restore to an earlier step, that log is created again. */
 const LATE_STEP = 2;
 const producer = (sequence: number) => ({ 'producer-id': 'p', 'producer-epoch': '0', 'producer-seq': `${sequence}` });
 
@@ -162,7 +165,10 @@ const passes = (call: Promise<unknown>, ...codes: string[]): Promise<boolean> =>
     (error: ScriptoriumError) => (codes.includes(error.code) ? false : Promise.reject(error)),
   );
 
-/** What a step has given out holds if and only if the step is part of this history; some of it only while it is the last. */
+/**
+ * Checks that the positions and tokens of a step are accepted if and only if the step is part of `history`. ETags and
+ * fences are accepted only while the step is the last one.
+ */
 async function checkStep({ logs, http, send }: User, history: readonly Step[], step: Step): Promise<void> {
   const isKept = history.includes(step);
   const isLast = history.at(-1) === step;
@@ -191,7 +197,10 @@ async function checkStep({ logs, http, send }: User, history: readonly Step[], s
     expect('the producer', false, (await http('POST', 'early', producer(sequence), 'stale')).status < 400);
 }
 
-/** Two restores to one moment of one archive, restores of these, and a recovery. All histories have the same records at the same indexes. */
+/**
+ * Restores one archive twice to the same moment, restores the restored clusters, and recovers from one disk. All these
+ * histories have the same records at the same indexes, so only their epochs tell them apart.
+ */
 export async function epochs(world: World): Promise<void> {
   const scene = await start(world, (cluster) => {
     cluster.workerOptions = {
@@ -243,7 +252,7 @@ export async function epochs(world: World): Promise<void> {
   demand(await user.logs.releaseHold(), 'hold-untold', () => 'the recovery has held nothing');
 }
 
-/** Records, a stream and a timer are long overdue when they are restored. They stay through all faults, until the release. */
+/** Records, a stream and a timer are overdue when they are restored with a hold. They must remain until its release. */
 export async function heldRestore(world: World): Promise<void> {
   const scene = await start(world, (cluster) => {
     cluster.workerOptions = { archive: ARCHIVE, machine: ALARMS, flushing: FLUSHING };
@@ -251,7 +260,7 @@ export async function heldRestore(world: World): Promise<void> {
   const { cluster, random } = scene;
   let user = await startUser(scene);
   const alarms = () => user.process.load('machine.js').machineClient<ReturnType<typeof alarmsIn>>(user.client);
-  /** Each is also written to, since a command has whatever is due happen first. */
+  /** Lists what has not expired. It writes first, because a command makes everything that is due happen. */
   const left = async (): Promise<string> => {
     await user.logs.log('brief').setCursor('none', 0);
     const found = {
@@ -271,7 +280,7 @@ export async function heldRestore(world: World): Promise<void> {
     const alarms = await cluster.alarms();
     demand(alarms.includes('held-expiry') && !alarms.includes('late-timers'), 'hold-untold', () => `${alarms}`);
   };
-  /** Nobody writes until then, so the leader must find out by itself. */
+  /** Waits until everything has expired. No client writes meanwhile, so the leader must act by itself. */
   const demandGone = async (): Promise<void> => {
     const isGone = async () =>
       (await user.logs.log('audit').status()).firstIndex > 1 &&

@@ -1,4 +1,7 @@
-/** Nothing fails, so nothing may be reported: an operator who is warned for nothing stops listening. */
+/**
+ * A scenario without faults, in which no warning or alarm may appear. An operator who gets false alarms stops
+ * listening.
+ */
 import { demand } from '../violation.ts';
 import { ARCHIVE, start } from './archive-scenarios.ts';
 import { LogWorkload } from './log-workload.ts';
@@ -23,7 +26,7 @@ export async function healthy(world: World): Promise<void> {
   await workload.demandWrites(100 * KIBIBYTE, PROGRESS);
   await workload.rest();
   await world.sleep(15_000);
-  // Each alarm is logged when it begins, so this sees those too that have ended.
+  // Each alarm is logged when it begins, so the trace also shows alarms that have ended.
   const alarms = [...world.trace.filter((line) => / (warn|error): /.test(line)), ...(await cluster.alarms())];
   demand(alarms.length === 0, 'false-alarm', () => alarms.join('\n'));
 }

@@ -1,4 +1,7 @@
-/** An archive holds one history whatever copies of its cluster do, and using it costs no more when it is old. */
+/**
+ * Scenarios for two promises of an archive: it holds only one history, even if copies of its cluster run, and using it
+ * takes no more requests as it grows old.
+ */
 
 import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { lastIndex } from '../../../src/core/types.ts';
@@ -12,8 +15,8 @@ import { demand } from '../violation.ts';
 import {
   ARCHIVE,
   archiveOf,
+  demandArchiveCaughtUp,
   demandCommands,
-  demandLevel,
   demandNoHoles,
   leaderOf,
   start,
@@ -28,7 +31,7 @@ import type { World } from './world.ts';
 const ONE_HISTORY = 'two-histories';
 const AGELESS = 'cost-of-age';
 
-/** From the disks as they are now, on a network of its own. */
+/** Makes a copy of the cluster from its current disks, on a separate network. */
 function copyOf({ world, cluster }: Scene, site: string): Cluster {
   const copy = new Cluster(world, cluster.image, 1, cluster.scribes.length, `${site}/`);
   copy.file = cluster.file;
@@ -52,7 +55,9 @@ async function demandAlarm(cluster: Cluster, code: string): Promise<void> {
   demand(isTold, ONE_HISTORY, () => `${cluster.site || 'the original'} has no alarm ${code}`);
 }
 
-/** A copy runs, takes writes, and says why it archives nothing. */
+/**
+ * Runs a copy of a cluster. The copy must accept writes, and raise the alarm `code` that says why it does not archive.
+ */
 async function runCopy(copy: Cluster, code: string, writes?: number): Promise<void> {
   copy.startAll();
   await write(new Workload(copy), writes);
@@ -70,7 +75,7 @@ function verified({ world, cluster: { operator, file } }: Scene) {
 async function demandHistoryOf(scene: Scene, workload: Workload): Promise<void> {
   const { isWhole, faults } = await verified(scene);
   demand(isWhole, ONE_HISTORY, () => faults.join());
-  await demandLevel(scene);
+  await demandArchiveCaughtUp(scene);
   await demandCommands(scene, workload, 0);
 }
 
@@ -92,11 +97,11 @@ async function quiet(world: World): Promise<[Scene, Workload]> {
   const scene = await start(world);
   const workload = new Workload(scene.cluster);
   await write(workload);
-  await demandLevel(scene);
+  await demandArchiveCaughtUp(scene);
   return [scene, workload];
 }
 
-/** Copies of the disks are started beside the quiet original, and while that is down. None of them gets to write. */
+/** Copies of the cluster start while the original is idle, and while it is down. No copy may write to the archive. */
 export async function copiedCluster(world: World): Promise<void> {
   const [scene, workload] = await quiet(world);
   const { cluster, random } = scene;
@@ -114,10 +119,10 @@ export async function copiedCluster(world: World): Promise<void> {
   await runCopy(harmless, 'read-only-archive', 100);
   demand(world.bucket.puts === puts, ONE_HISTORY, () => 'a read-only copy has written');
 
-  // That copy's log stays the longer one, so only its entries tell.
+  // The copy's log stays longer than the original's, so only a comparison of entries shows that the histories differ.
   cluster.startAll();
   await write(workload);
-  await demandLevel(scene);
+  await demandArchiveCaughtUp(scene);
   killAll(cluster);
   harmless.workerOptions = {};
   await runCopy(harmless, 'other-history');
@@ -147,7 +152,7 @@ export async function rivalWriters(world: World): Promise<void> {
   isBarred = true;
   copy.startAll();
   await write(rival[1]);
-  await demandLevel(rival[0]);
+  await demandArchiveCaughtUp(rival[0]);
   await write(workload);
   isBarred = false;
   await demandAlarm(cluster, 'other-history');
@@ -170,7 +175,10 @@ export async function slowLog(world: World): Promise<void> {
   await demandHistoryOf(scene, workload);
 }
 
-/** The leader bounds the segments between two snapshots. Then five years of such an archive are used in every way. */
+/**
+ * The leader must limit the segments between two snapshots. Every use of such an archive must be cheap after five
+ * years.
+ */
 export async function oldArchive(world: World): Promise<void> {
   const [scene] = await quiet(world);
   const { cluster, random } = scene;

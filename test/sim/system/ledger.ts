@@ -1,6 +1,7 @@
 /**
- * The state machine of the whole-system simulation. Its state lists every command with the version of the code that applied
- * it, and each answer depends on the whole list. So the last state says what every earlier answer must have been.
+ * The state machine of the whole-system simulation. Its state lists every command with the version of the code that
+ * applied it, and each answer depends on the whole list. So the final state determines what every earlier answer must
+ * have been.
  */
 import type { StateMachine } from '../../../src/node/machine/contract.ts';
 
@@ -14,15 +15,15 @@ export interface Traits {
   /** What goes wrong with snapshots once the state has `flawFrom` commands. */
   readonly flaw: 'none' | 'loses-first' | 'loses-last' | 'restores-less' | 'throws';
   readonly flawFrom: number;
-  /** The only worker that can load it, as if the others lacked a native package. */
+  /** The only worker that can load the machine, as if the other workers lacked a native package. */
   readonly onlyOn?: string;
   /** The only worker that survives `POISON`, as if it had more memory. */
   readonly survivesOn?: string;
-  /** It lists the version of Node.js in place of its own, as if each V8 computed every command differently. */
+  /** The machine records the Node.js version instead of its own, as if each Node.js computed commands differently. */
   readonly dependsOnNode?: boolean;
-  /** Its commands answer nothing, so only reads and a digest show its state. */
+  /** Commands have empty results, so only reads and a digest show the state. */
   readonly isSilent?: boolean;
-  /** Its digest is empty while the state has fewer commands. */
+  /** The digest is empty while the state has fewer commands than this. */
   readonly digestFrom?: number;
 }
 

@@ -1,4 +1,4 @@
-/** Named logs in a simulated cluster: their records are flushed, merged and trimmed while servers fail. */
+/** Scenarios for named logs, whose records are flushed, merged and trimmed while servers fail. */
 import { type Catalog, decodeCatalog, encodeCatalogQuery } from '../../../src/apps/logs/format/queries.ts';
 import { blobFileName, idOfFile } from '../../../src/storage/blobs/blob-files.ts';
 import { demand } from '../violation.ts';
@@ -9,13 +9,15 @@ import { disturb, PROGRESS, replaceScribe, rotAt, type Scene, snapshot } from '.
 import type { World } from './world.ts';
 
 const KIBIBYTE = 1024;
-/** Workers with named logs do not run it. */
+/** A placeholder for the traits of the ledger, which workers with named logs do not run. */
 const NO_LEDGER = { version: 1, hasDigest: false, ballastBytes: 0, flaw: 'none', flawFrom: 0 } as const;
 
 interface LogStage extends Scene {
   readonly workload: LogWorkload;
   catalog(): Promise<Catalog>;
-  /** Early data blobs with records that nobody trims. They can go only if those are merged into another. */
+  /**
+   * Early data blobs with records that are never trimmed. Such a blob can disappear only by being merged into another.
+   */
   readonly early: readonly number[];
 }
 
@@ -67,7 +69,9 @@ function rotDataBlobs({ world, random, cluster }: Scene): () => string[] {
       .map(({ scribe, name }) => `${scribe.name}/${name}`);
 }
 
-/** The promise; and that the records were flushed and merged, and their space comes back when the logs are deleted. */
+/**
+ * Checks that no record is lost, that records were flushed and merged, and that deleting the logs frees their space.
+ */
 async function check({ world, cluster, workload, catalog, early }: LogStage): Promise<void> {
   await workload.check();
   await workload.demandRetention();
@@ -100,7 +104,7 @@ export async function namedLogs(world: World): Promise<void> {
   await check(stage);
 }
 
-/** Every scribe is replaced and gone at once. Then the data blobs rot, and one good copy of each remains. */
+/** Every scribe is replaced, and the old one stops at once. Then the data blobs rot, except for one copy of each. */
 export async function lostDataBlobs(world: World): Promise<void> {
   const stage = await begin(world);
   const { cluster, random, workload } = stage;
@@ -144,13 +148,15 @@ export async function outOfLineValues(world: World): Promise<void> {
 const KEPT = { records: 16, recordBytes: 200 * KIBIBYTE };
 
 /**
- * Out-of-line values stay in their segments when the log is dropped. One scribe misses some, the power fails, half of the data blobs die and
- * the segments are compacted, and another scribe's copies rot. In the end each scribe alone has all that is left.
+ * Out-of-line values stay in kept segments when the log is dropped. One scribe misses some values, and the power fails.
+ * Half of the data blobs are deleted, so that the segments are compacted, and another scribe's copies rot. In the end,
+ * either of these two scribes must be able to serve all remaining records alone.
  */
 export async function keptSegments(world: World): Promise<void> {
   const random = world.random.fork();
   const cluster = new Cluster(world, NO_LEDGER, random.integer(1, 3));
-  const flushing = { flushBytes: 32 * KIBIBYTE, flushMillis: 500 }; // a data blob for each record, so the leader merges none
+  // a data blob for each record, so the leader merges none
+  const flushing = { flushBytes: 32 * KIBIBYTE, flushMillis: 500 };
   cluster.workerOptions = {
     retainLogBytes: 0,
     machine: cluster.operator.load('logs.js').NAMED_LOGS,
@@ -193,7 +199,7 @@ export async function keptSegments(world: World): Promise<void> {
   const used = () => cluster.scribes.map((scribe) => cluster.diskOf(scribe).fileBytes);
   demand(await world.until(60_000, () => Math.max(...used()) <= bound), 'never-compacted', () => `${used()} bytes`);
   const survivor = random.pick([absent, unlucky]);
-  // Its status knows nothing of rot that it has not read yet. If it never gets whole, the read below tells what is lost.
+  // The status does not show rot that has not been read yet. If the scribe is never repaired, the read below fails.
   await world.until(20_000, () => {
     const dataBlobs = survivor.node?.status().dataBlobs;
     const hasAll =
@@ -211,7 +217,10 @@ export async function keptSegments(world: World): Promise<void> {
 const BULK = { logs: ['a', 'b', 'c'], records: 40, recordBytes: 15 * KIBIBYTE };
 const bulkRecord = (log: string, index: number): Buffer => Buffer.alloc(BULK.recordBytes, `${log}#${index};`);
 
-/** A worker sends each large record once to each scribe, and to no reader. Neither rot nor a firewall changes what is read. */
+/**
+ * A worker must send each large record only once to each scribe, and not to readers, who fetch it from the scribes.
+ * Neither rot nor a firewall in front of the scribes may change what a reader gets.
+ */
 export async function bulkLogs(world: World): Promise<void> {
   const random = world.random.fork();
   const flushing = { flushBytes: 1024 * KIBIBYTE, flushMillis: 500 };
@@ -252,7 +261,10 @@ export async function bulkLogs(world: World): Promise<void> {
 
 const SCATTERED = { logs: 600, records: 3, recordBytes: 15 * KIBIBYTE };
 
-/** A busy client scatters small appends over so many logs that they travel in out-of-line values. Servers fail while these are merged. */
+/**
+ * A busy client spreads small appends over so many logs that they travel as out-of-line values. Servers fail while
+ * those values are merged.
+ */
 export async function scatteredOutOfLineValues(world: World): Promise<void> {
   const cluster = new Cluster(world, NO_LEDGER, 2);
   cluster.workerOptions = { retainLogBytes: 0, machine: cluster.operator.load('logs.js').NAMED_LOGS };

@@ -1,6 +1,6 @@
 /**
- * Writes, reads, follows, trims and deletes named logs in a simulated cluster, and checks each answer against a model. A log has
- * one writer, and the bytes of a record follow from its log and index, so the model is a few numbers.
+ * Writes, reads, follows, trims and deletes named logs in a simulated cluster, and checks each answer against a model.
+ * A log has one writer, and the bytes of a record follow from its log and index, so the model is a few numbers.
  */
 import type { ScriptoriumError } from '../../../src/index.ts';
 import type { LogRecord, NamedLog, NamedLogs } from '../../../src/logs.ts';
@@ -16,7 +16,7 @@ const MAX_RECORD_BYTES = 3000;
 const OUT_OF_LINE_BYTES = 20_000;
 const KEPT_BYTES = 30_000;
 const KEPT_MILLIS = 5000;
-/** A record counts so many bytes more than it has. */
+/** The bytes that retention by size adds to the length of each record. */
 const RECORD_OVERHEAD = 12;
 const LOST = 'record-lost';
 
@@ -24,17 +24,19 @@ const LOST = 'record-lost';
 const HABITS = ['keeps', 'quiet', 'trims', 'deletes', 'bySize', 'byAge'] as const;
 type Habit = (typeof HABITS)[number];
 
-/** Is in each record of the log that is neither trimmed nor deleted. */
+/** Text that is in every record of one log, which is never trimmed or deleted. */
 export const KEPT_FOR_GOOD = 'keeps0-1#';
 
 interface Model {
   readonly name: string;
   readonly hasOutOfLineValues: boolean;
-  /** The last index that was sent, and that was acknowledged. */
+  /** The last index that was sent. */
   sent: number;
+  /** The last index that was acknowledged. */
   acknowledged: number;
-  /** The last index that may be gone, and that must be. */
+  /** The last index that may have been trimmed. */
   mayBeGone: number;
+  /** The last index that must have been trimmed. */
   gone: number;
   /** For a log that is kept by age: its batches that are too young to be dropped, and when each was first sent. */
   readonly young: { readonly lastIndex: number; readonly sentMillis: number }[];
@@ -53,7 +55,7 @@ function check(model: Model, { index, bytes }: LogRecord, expected: number): voi
   demand(isRight, 'record-changed', () => `${model.name}#${index} is "${Buffer.from(bytes.subarray(0, 40))}"`);
 }
 
-/** The newest record that does not fit a log that is kept by size, and ends at `lastIndex`; 0 if all fit. */
+/** The newest record that exceeds the retention by size in a log that ends at `lastIndex`, or 0 if all records fit. */
 function lastBeyondSize(model: Model, lastIndex: number): number {
   for (let index = lastIndex, bytes = 0; index > 0; index--) {
     bytes += recordOf(model, index).length + RECORD_OVERHEAD;
@@ -107,7 +109,9 @@ export class LogWorkload {
     demand(isDone, invariant, () => `${this.written - before} of ${bytes} bytes in ${RECOVERY_MILLIS} ms`);
   }
 
-  /** The promise. All workers are replaced, so only the scribes have the records. Each that is kept must be read. */
+  /**
+   * Checks that no record is lost. It restarts all workers, so that only the scribes have data, and reads every log.
+   */
   async check(): Promise<void> {
     await this.rest();
     for (const worker of this.#cluster.workers) this.#cluster.kill(worker);
@@ -226,7 +230,7 @@ export class LogWorkload {
     demand(isWhole, LOST, () => `${model.name} ends before ${next}, and ${acknowledged} was acknowledged`);
   }
 
-  /** A follower that was overtaken by a trim goes on behind it. */
+  /** Follows a log. If a trim overtakes the follower, it continues after the trimmed records. */
   async #follow(log: NamedLog, model: Model): Promise<void> {
     const { signal } = this.#resting;
     while (!signal.aborted && model.deletion === 'none') {
@@ -256,7 +260,7 @@ export class LogWorkload {
     demand(isExcused, LOST, () => `${model.name}#${index}: ${error}`);
   }
 
-  /** Rethrows all but the errors of the library, which a fault may cause. */
+  /** Ignores a `ScriptoriumError`, which a fault may cause, and rethrows any other error. */
   #passing(error: unknown): void {
     if ((error as ScriptoriumError).outcome === undefined) throw error;
     this.#world.note(`a call fails: ${error}`);

@@ -1,4 +1,4 @@
-/** Bugs that are put into the shipped code around the log, one at least for each part of the promise. */
+/** The mutants of the whole-system simulation: bugs in the code around the log, at least one for each guarantee. */
 
 import type { Patch } from '../mutants/patched-core.ts';
 import { CLOCK_MUTANTS } from './clock-scenarios.ts';
@@ -16,9 +16,9 @@ import { ZONE_MUTANTS } from './zone-mutants.ts';
 export interface SystemMutant {
   readonly name: string;
   readonly scenario: ScenarioName;
-  /** The invariant that must name it. */
+  /** The invariant that must catch the mutant. */
   readonly caughtBy: string;
-  /** A seed that has found it. It is tried first; a change of the code may make it useless. */
+  /** A seed that has caught the mutant. It is tried first, but a change to the code may spoil it. */
   readonly seed: number;
   readonly patches: readonly Patch[];
 }

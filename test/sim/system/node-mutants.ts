@@ -1,4 +1,4 @@
-/** Each rule by which a node may vote or serve is left out once. */
+/** Mutants that each remove one of the rules that decide whether a node may vote or serve. */
 import type { SystemMutant } from './mutants.ts';
 
 const patch = (file: string, find: string, replace: string) => [{ file: `ops/bootstrap/${file}.js`, find, replace }];

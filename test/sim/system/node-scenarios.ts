@@ -1,4 +1,4 @@
-/** Nodes that are given only a directory and peers, as by `startNode`. */
+/** Scenarios for nodes that are given only a directory and a list of peers, as `startNode` does. */
 import type { Servers } from '../../../src/embed/servers.ts';
 import type { ScriptoriumError } from '../../../src/index.ts';
 import { demand } from '../violation.ts';
@@ -11,7 +11,7 @@ import type { World } from './world.ts';
 
 const addressOf = ({ port }: Worker): string => `127.0.0.1:${port}`;
 
-/** Each of `workers` is a whole node. */
+/** A cluster in which each element of `workers` is a whole node, with a scribe and a worker. */
 class Nodes extends Cluster {
   readonly #servers = new Map<Process | null, Servers>();
   readonly #failures = new Map<Process | null, string>();
@@ -47,7 +47,7 @@ class Nodes extends Cluster {
     );
   }
 
-  /** Its directory is then blank, or has `disk`. */
+  /** Kills the node and gives it a blank directory, or a copy of `disk`. */
   wipe(node: Worker, disk?: Disk): void {
     this.kill(node);
     this.world.note(`fault: ${node.name} gets ${disk === undefined ? 'a blank' : 'a copied'} disk`);
@@ -70,7 +70,7 @@ class Nodes extends Cluster {
     demand(hasFailed, invariant, () => `no ${code} from ${nodes.map(({ name }) => name)}`);
   }
 
-  /** Starts those that do not run, in any order. All become the voters of one cluster. */
+  /** Starts the stopped nodes in a random order, and waits until all nodes are the voters of one cluster. */
   async complete(): Promise<void> {
     const { world, workers } = this;
     const start = (node: Worker) => world.sleep(world.random.integer(0, 3000)).then(() => this.startWorker(node));
@@ -96,7 +96,10 @@ function begin(world: World) {
   return { cluster, workload: new Workload(cluster), a, b, c };
 }
 
-/** Three nodes form a cluster amid faults. Of the two that have the newest writes, one loses its disk while the other is down. */
+/**
+ * Three nodes form a cluster amid faults. Of the two that have the newest writes, one loses its disk while the other is
+ * down.
+ */
 export async function wipedNode(world: World): Promise<void> {
   const { cluster, workload, a, b, c } = begin(world);
   cluster.startAll();
@@ -136,7 +139,7 @@ export async function wipedNode(world: World): Promise<void> {
 /** A cluster of one moves and grows to three. Blank nodes wait for it, and copies of its directory are refused. */
 export async function grownNode(world: World): Promise<void> {
   const { cluster, workload, a, b, c } = begin(world);
-  // It begins at an address that is later none of the peers'.
+  // The node begins at an address that will not be in the list of peers.
   const { port } = a;
   cluster.startWorker(Object.assign(a, { port: 7300 }), { address: addressOf(a) });
   workload.write();
@@ -172,7 +175,10 @@ export async function grownNode(world: World): Promise<void> {
   await workload.check();
 }
 
-/** A cluster of one grows while the lists of peers lag behind, or run ahead. Each is reported, and no member is pushed out. */
+/**
+ * A cluster of one grows while the nodes' lists of peers disagree. Each mistake must be reported, and displace no
+ * member.
+ */
 export async function mislistedNode(world: World): Promise<void> {
   const { cluster, workload, a, b, c } = begin(world);
   const restart = (node: Worker, ...peers: Worker[]): void => {
@@ -183,7 +189,7 @@ export async function mislistedNode(world: World): Promise<void> {
     const isTold = () => cluster.serversOf(a)?.[role]?.summary.alarms.some((one) => one.code === code) === true;
     demand(await world.until(30_000, isTold), 'mistake-unnoticed', () => `no ${code}`);
   };
-  // It begins at the address that `c` has later, and keeps the id of that.
+  // Node `a` begins at the address that `c` gets later, and keeps the id that it derived from that address.
   const { port } = a;
   restart(Object.assign(a, { port: c.port }));
   workload.write();

@@ -1,7 +1,9 @@
-/** A cluster with named logs and an archive is lost. The new one must have each record of which any copy was left. */
+/**
+ * Scenarios that lose a cluster with named logs and an archive. The new cluster must have every record that survived.
+ */
 import { archiveStats } from '../../../src/ops/archive/service/status.ts';
 import { demand } from '../violation.ts';
-import { ARCHIVE, leaderOf, start, withSickStore } from './archive-scenarios.ts';
+import { ARCHIVE, leaderOf, start, withFailingStore } from './archive-scenarios.ts';
 import type { Scribe } from './cluster.ts';
 import { LogWorkload } from './log-workload.ts';
 import { disturb, exportSnapshot, PROGRESS, restoreExport, type Scene, snapshot } from './stage.ts';
@@ -10,7 +12,7 @@ import type { World } from './world.ts';
 const KIBIBYTE = 1024;
 const SMALL_DISK_BYTES = 6 * KIBIBYTE * KIBIBYTE;
 const TIERED = { ...ARCHIVE, tiering: true };
-/** Every fourth is so large that it travels as an out-of-line value. */
+/** Every fourth record is so large that it travels as an out-of-line value. */
 const recordOf = (index: number): Buffer => Buffer.alloc((index % 4 === 0 ? 80 : 8) * KIBIBYTE, `record ${index};`);
 
 interface Site extends Scene {
@@ -77,7 +79,7 @@ async function outgrowDisks({ world, cluster, write }: Site): Promise<void> {
   demand(await world.until(30_000, () => through() > 0), PROGRESS, () => 'no data blob has left the scribes');
 }
 
-/** Only this scribe's disk is left. */
+/** Recovers a new cluster from the disk of one scribe, and from the archive. */
 async function recoverFrom({ world, cluster }: Scene, survivor: Scribe, capacityBytes?: number) {
   const { planRecovery, recover } = cluster.operator.load('ops/operator/offline/unsafe-recovery.js');
   await world.sleep(5000); // puts of the dead leader may still arrive
@@ -103,7 +105,7 @@ export async function survivorAhead(world: World): Promise<void> {
   const survivor = random.pick(cluster.scribes);
   await outgrowDisks(site);
   await world.sleep(10_000);
-  await withSickStore(site, 1, async () => {
+  await withFailingStore(site, 1, async () => {
     await site.write(random.integer(1, 12));
     if (random.chance(0.5)) await snapshot(site);
     await world.sleep(random.integer(200, 1500));

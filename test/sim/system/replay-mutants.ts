@@ -1,4 +1,4 @@
-/** Each rule that guards a replay is left out once. */
+/** Mutants that each remove one of the safeguards against a replay that computes different results. */
 import type { SystemMutant } from './mutants.ts';
 
 export const REPLAY_MUTANTS: readonly SystemMutant[] = [

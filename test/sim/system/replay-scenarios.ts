@@ -1,4 +1,4 @@
-/** Node.js is upgraded under a state machine that computes every command differently on each version. */
+/** Scenarios that upgrade Node.js under a state machine that computes every command differently on each version. */
 import type { ScriptoriumError } from '../../../src/index.ts';
 import { demand } from '../violation.ts';
 import { ARCHIVE } from './archive-scenarios.ts';
@@ -7,7 +7,7 @@ import type { Line, Traits } from './ledger.ts';
 import { begin, PROGRESS, restoreExport, type Stage, snapshot } from './stage.ts';
 import type { World } from './world.ts';
 
-/** Small commands, so that there are no snapshots but those of the upgrade. */
+/** Starts a cluster with small commands, so that only the upgrade causes snapshots. */
 async function beginOnNode20(world: World, workers: number, traits: Partial<Traits> = {}): Promise<Stage> {
   const stage = await begin(world, { dependsOnNode: true, ballastBytes: 0, ...traits }, workers);
   stage.workload.commandBytes = 8;
@@ -33,7 +33,7 @@ async function readError({ cluster }: Stage): Promise<ScriptoriumError | null> {
 
 const leads = ({ node }: Worker): boolean => node?.status().role === 'leader';
 
-/** Rolling, under load. */
+/** A rolling upgrade of Node.js under load. */
 export async function nodeUpgrade(world: World): Promise<void> {
   const stage = await beginOnNode20(world, 3);
   const { cluster, workload, random } = stage;
@@ -46,7 +46,7 @@ export async function nodeUpgrade(world: World): Promise<void> {
   startOn(stage, first, 24);
   await world.sleep(4000);
   demand(first.node?.whyNotReady() === null, 'replayed-on-other-version', () => `${first.node?.whyNotReady()}`);
-  // The worker that has joined may have got a state hash. After that, the log must rest.
+  // The new worker may have caused one more state hash. After that, the idle log must not grow.
   const { tailIndex } = old.node!.status();
   await world.sleep(4000);
   demand(old.node!.status().tailIndex === tailIndex, 'idle-log-grows', () => `it ended at ${tailIndex}`);
@@ -100,7 +100,7 @@ export async function divergedReplay(world: World): Promise<void> {
   startOn(stage, worker, 24);
   await workload.check();
 
-  // The other one gives them up, once and for all state hashes.
+  // The other way out skips the state hash. That gives up the earlier answers, and must cover all state hashes at once.
   workload.write();
   await cluster.operator.load('ops/operator/control/skip.js').skipEntry(cluster.contacts, await haltOn(26));
   workload.told.length = 0;
@@ -210,7 +210,7 @@ export async function restoredReplay(world: World): Promise<void> {
   await workload.check();
 }
 
-/** `upgrade-code --replay` to code that has the same digest now, and had another at the earlier state hashes. */
+/** `upgrade-code --replay` to code whose digest matches now, but differed at the earlier state hashes. */
 export async function replayedCodeUpgrade(world: World): Promise<void> {
   const { cluster, workload } = await beginOnNode20(world, 2, { hasDigest: true });
   await workload.demandWrites(50, PROGRESS);

@@ -1,4 +1,4 @@
-/** A server starts, and the first thing that it learns is out of date. */
+/** Scenarios around the start of a server, mostly where the first information that it gets is out of date. */
 import { pathToFileURL } from 'node:url';
 import { demand } from '../violation.ts';
 import { type Line, POISON, sourceOf } from './ledger.ts';
@@ -7,7 +7,10 @@ import { begin, disturb, dropLog, PROGRESS, replaceScribe, snapshot } from './st
 import { commandOf } from './workload.ts';
 import type { World } from './world.ts';
 
-/** R33: a worker that survives a skipped command applies it before it reads the order to skip it. Nobody may see that state. */
+/**
+ * R33: a worker survives a poison entry and applies it before it reads the order to skip it. No client may see that
+ * state.
+ */
 export async function lateSkip(world: World): Promise<void> {
   const { cluster, workload, random } = await begin(world, { survivesOn: 'w2' }, 1);
   const first = cluster.workers[0]!;
@@ -17,7 +20,7 @@ export async function lateSkip(world: World): Promise<void> {
   cluster.startAll();
   const client = await cluster.connect('poisoner');
   await workload.propose(client);
-  // Large, so that it is read in another piece than the order.
+  // The command is large, so that a worker reads it in an earlier piece of the log than the order to skip it.
   await client.propose(commandOf(POISON, 900_000), { deadlineMillis: 50 }).catch(() => {});
   const { skipEntry } = cluster.operator.load('ops/operator/control/skip.js');
   const isCured = await world.until(60_000, async () => {
@@ -45,8 +48,9 @@ export async function lateSkip(world: World): Promise<void> {
 }
 
 /**
- * A scribe misses a code upgrade, and is the first that is back after a power failure. The first worker that is back cannot load the old
- * code, which that scribe's snapshot needs. It must wait for the scribes that have a newer snapshot.
+ * A scribe misses a code upgrade, and is the first that is back after a power failure. The first worker that is back
+ * cannot load the old code, which that scribe's snapshot needs. It must wait for the scribes that have a newer
+ * snapshot.
  */
 export async function missedCodeUpgrade(world: World): Promise<void> {
   const stage = await begin(world, { name: 'ledger', onlyOn: 'w1' }, 1);
@@ -79,14 +83,17 @@ export async function missedCodeUpgrade(world: World): Promise<void> {
   demand(await world.until(5000, () => ending() !== undefined), PROGRESS, () => 'a wrong module is not refused');
 }
 
-/** A scribe is replaced at its old address, and then another at a new one. Nobody goes on dialling those that have gone. */
+/**
+ * One scribe is replaced at its old address, and another at a new address. No scribe may keep dialling the removed
+ * ones.
+ */
 export async function reusedAddress(world: World): Promise<void> {
   const stage = await begin(world, {}, 2);
   const { cluster, workload, random } = stage;
   if (random.chance(0.3)) await dropLog(stage);
   for (const position of [0, 1]) {
     await snapshot(stage);
-    // The leader forgets what all scribes have, so the blank one must get that from its peers.
+    // The leader drops the entries that all scribes have from memory, so the blank scribe must get them from its peers.
     await workload.demandWrites(10, PROGRESS);
     await replaceScribe(stage, position, () => workload.demandWrites(5, PROGRESS), position === 0);
     const inVain = () =>

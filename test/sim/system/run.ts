@@ -1,4 +1,12 @@
-/** One run of the whole system: a scenario and a seed. */
+/**
+ * The whole-system simulation (docs/internals/testing/whole-system.md). The protocol simulator in the parent folder
+ * runs only the cores and drivers. This one runs whole workers, scribes, clients and operator tools, in virtual time
+ * (world.ts). Each simulated process has its own copy of the compiled code, in which only the edges are replaced:
+ * timers, network, disks, threads and the archive store (edges/).
+ *
+ * A scenario (scenarios.ts) is an asynchronous script that starts a cluster, applies load and faults, and checks the
+ * result. This file runs one scenario with one seed.
+ */
 import type { Violation } from '../violation.ts';
 import { loadShipped, type Shipped } from './edges/code.ts';
 import { SCENARIOS, type ScenarioName } from './scenarios.ts';

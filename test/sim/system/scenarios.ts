@@ -1,4 +1,7 @@
-/** What happens to a simulated cluster. Each scenario ends with a check of the promise, and some demand more. */
+/**
+ * The list of all scenarios, and those scenarios that have no file of their own. Most end with `workload.check()`,
+ * which verifies that new workers rebuild a state that explains every acknowledged answer.
+ */
 
 import { hashOf } from '../../../src/node/machine/code.ts';
 import { blobFileName } from '../../../src/storage/blobs/blob-files.ts';
@@ -66,13 +69,13 @@ import { commandOf } from './workload.ts';
 import type { World } from './world.ts';
 import { nearReads, spares, zoneLoss } from './zone-scenarios.ts';
 
-// Data blobs by themselves, on a cluster whose state machine has none: power cuts at any moment, then disks that they fill.
-
 const MEBIBYTE = 1024 * 1024;
 const QUORUM = 2;
 const contentOf = (id: number): Buffer => Buffer.alloc(1 + ((id * 377_717) % MEBIBYTE), `data blob ${id} `);
 
-/** The power fails at any moment while data blobs are written, and then they fill the disks. */
+/**
+ * The power fails at any moment while data blobs are written directly, without named logs. Then they fill the disks.
+ */
 async function dataBlobs(world: World): Promise<void> {
   const { cluster, workload, random } = await begin(world, { ballastBytes: 0 });
   const { contacts, scribes } = cluster;
@@ -148,7 +151,9 @@ async function crashes(world: World): Promise<void> {
   demand(isHealthy, 'unhealthy-after-faults', () => `${world.trace.at(-1)}`);
 }
 
-/** From some size on, the state machine's snapshots lose data. Nothing may be dropped for them, and `status` must tell. */
+/**
+ * The state machine's snapshots lose data beyond some size. They must not replace the log, and an alarm must report it.
+ */
 async function lossy(world: World): Promise<void> {
   const flawFrom = world.random.pick([3, ROUND + 40]);
   const stage = await begin(world, { flaw: world.random.pick(FLAWS), flawFrom });
@@ -238,7 +243,7 @@ async function missingCode(world: World): Promise<void> {
   await workload.check();
 }
 
-/** M06 R33: commands end every thread that applies them. An operator has the entry skipped that the workers name. */
+/** M06 R33: commands kill every thread that applies them. An operator skips the entry that the workers report. */
 async function poison(world: World): Promise<void> {
   const stage = await begin(world);
   const { cluster, workload, random } = stage;
@@ -249,7 +254,8 @@ async function poison(world: World): Promise<void> {
     const index = /skip --index (\d+)/.exec(`${reasons}`)?.[1];
     if (index !== undefined)
       await skipEntry(cluster.contacts, Number(index)).catch((error: unknown) => world.note(`not skipped: ${error}`));
-    // A worker that has just started is ready until it comes to the entry, so only writes show that the cure has worked.
+    // A worker that has just started is ready until it comes to the entry, so only writes show that the cure has
+    // worked.
     return workload.told.length >= writes && reasons.every((reason) => reason === null);
   };
   for (let round = 0; round < 2; round++) {
@@ -262,12 +268,12 @@ async function poison(world: World): Promise<void> {
     if (random.chance(0.5)) await snapshot(stage);
   }
   await workload.check();
-  // A thread refuses entries after a gap, so only the log of its worker shows that it was given some.
+  // A thread refuses entries after a gap, so only the worker's log shows that such entries were sent to it.
   const gap = world.trace.find((line) => line.includes('the state machine expects index'));
   demand(gap === undefined, 'apply-order', () => `${gap}`);
 }
 
-/** Every scribe's copy of the objects rots, each in other places, so that only the blocks of all of them make a whole. */
+/** The objects rot on every scribe, but in different places, so that a whole copy needs blocks from several scribes. */
 async function rot(world: World): Promise<void> {
   const stage = await begin(world, { ballastBytes: 600_000 });
   const { cluster, workload, random } = stage;
@@ -301,7 +307,7 @@ async function lostObjects(world: World): Promise<void> {
   await workload.check();
 }
 
-/** A worker that does not lead stands still. Snapshots do not wait for it. */
+/** A learner is paused. Writes and snapshots must not wait for it. */
 async function pausedWorker(world: World): Promise<void> {
   const stage = await begin(world);
   const { cluster, workload, random } = stage;
@@ -311,7 +317,7 @@ async function pausedWorker(world: World): Promise<void> {
   await workload.check();
 }
 
-/** All kinds of faults, one upon the other. Only the promise is checked. */
+/** All kinds of faults overlap. Only progress and the rebuilt state are checked. */
 async function mixed(world: World): Promise<void> {
   const stage = await begin(world);
   const { cluster, workload, random } = stage;
@@ -342,7 +348,7 @@ async function mixed(world: World): Promise<void> {
   await workload.check();
 }
 
-/** A program copies the commands. It is slow at times, and begins again where it was, a little behind the tail. */
+/** A program reads the change feed. It is sometimes slow, and resumes where it stopped, a little behind the tail. */
 async function feed(world: World): Promise<void> {
   const stage = await begin(world);
   const { cluster, workload, random } = stage;
@@ -361,7 +367,7 @@ async function feed(world: World): Promise<void> {
       demand(false, 'feed-has-gap', () => `from ${from}: ${error}`);
     }
   };
-  // The program is away for longer than its hold lasts, but less is written than is kept behind a snapshot.
+  // The program is away for longer than its hold lasts, but the scribes' retention still covers what it has missed.
   const fallBehind = async (): Promise<void> => {
     await workload.demandWrites(1, PROGRESS);
     await workload.rest();
@@ -405,8 +411,9 @@ async function sick(world: World): Promise<void> {
 }
 
 /**
- * The log grows by its bound in less than a second, so each moment that a snapshot waits for a slow or silent scribe shows in
- * the logs of the others. Under this load, those of a healthy cluster reach a little more than three times the bound.
+ * The log grows by its bound in less than a second, so any time that a snapshot waits for a slow or silent scribe makes
+ * the other scribes' logs longer. Under this load, the logs of a healthy cluster reach a little more than three times
+ * the bound.
  */
 async function straggler(world: World): Promise<void> {
   const { cluster, workload, random } = await begin(world, { ballastBytes: 600_000 }, 2);
@@ -463,7 +470,10 @@ async function restore(world: World): Promise<void> {
   }
 }
 
-/** Every scribe is replaced and gone at once, amid deploys, snapshots and crashes. The new ones must have all code and state. */
+/**
+ * Every scribe is replaced and stopped, amid deploys, snapshots and crashes. The new scribes must have all code and
+ * state.
+ */
 async function members(world: World): Promise<void> {
   const stage = await begin(world);
   const { cluster, workload, random } = stage;

@@ -1,4 +1,7 @@
-/** A store loses, cuts, damages and forbids. The archive is checked by what the store holds, and the scribes by their disks. */
+/**
+ * Scenarios in which the archive store loses, truncates or damages objects, or denies access. The checks read the store
+ * and the scribes' disks directly.
+ */
 
 import { logsStats } from '../../../src/apps/logs/server/status.ts';
 import { Archive } from '../../../src/ops/archive/archive.ts';
@@ -9,7 +12,7 @@ import { idOfFile } from '../../../src/storage/blobs/blob-files.ts';
 import { demand } from '../violation.ts';
 import { ARCHIVE, leaderOf, start } from './archive-scenarios.ts';
 import type { Scribe } from './cluster.ts';
-import { HARMS } from './edges/store.ts';
+import { STORE_FAULTS } from './edges/store.ts';
 import { LogWorkload } from './log-workload.ts';
 import { exportSnapshot, PROGRESS, replaceScribe, rotAt, type Scene, snapshot } from './stage.ts';
 import { Workload } from './workload.ts';
@@ -90,7 +93,9 @@ async function startWithDataBlobs(world: World, minWorkers: number) {
   };
 }
 
-/** Disks fill and empty. A scribe gives a data blob up only if it may, must, and the store's copy is good just then. */
+/**
+ * A scribe may delete a data blob only if tiering is on, its disk is full, and the store's copy is good at that moment.
+ */
 export async function tiering(world: World): Promise<void> {
   const stage = await startWithDataBlobs(world, 2);
   const { cluster, random, archive, soon, told, held, keysIn, progress, squeeze } = stage;
@@ -114,15 +119,15 @@ export async function tiering(world: World): Promise<void> {
   await archive.putDataBlob(first, [Buffer.alloc((await archive.getDataBlob(first)).length)]);
   bucket.forbidden = null;
   await stays([all, all, all], 'the store has other bytes');
-  bucket.harm(firstKey, random.pick(HARMS));
+  bucket.injectFault(firstKey, random.pick(STORE_FAULTS));
   await soon(
     'no-way-out',
     'only the full scribe has given its data blobs up',
     () => `${held()}` === `${[all, all, 0]}`,
   );
 
-  // The log calls these data blobs cold by now, and that must not be taken for a verification.
-  bucket.stored = (key) => key.includes('/packs/') && bucket.harm(key, random.pick(HARMS));
+  // These data blobs are marked as cold by now, but that mark must not replace a new verification.
+  bucket.stored = (key) => key.includes('/packs/') && bucket.injectFault(key, random.pick(STORE_FAULTS));
   for (const key of keysIn('packs')) bucket.stored(key);
   squeeze(...cluster.scribes);
   await stays([all, all, 0], 'the store spoils all data blobs');
@@ -131,7 +136,7 @@ export async function tiering(world: World): Promise<void> {
   await soon('no-way-out', 'all have given their data blobs up', () => Math.max(...held()) === 0);
 
   const copy = bucket.objects.get(firstKey)!;
-  bucket.harm(firstKey, random.pick(HARMS));
+  bucket.injectFault(firstKey, random.pick(STORE_FAULTS));
   demand(!(await succeeds(stage.read())), 'record-changed', () => 'a lost data blob was read');
   await told('lost-data-blob');
   for (const scribe of cluster.scribes) cluster.diskOf(scribe).capacityBytes = 2 ** 40;
@@ -169,7 +174,9 @@ export async function tiering(world: World): Promise<void> {
   await stage.read();
 }
 
-/** The share with the cold data blobs is not mounted for a while. The empty folder below it must get no only copy. */
+/**
+ * The archive's network share is unmounted for a while. The empty mount point must never get the only copy of a blob.
+ */
 export async function unmountedShare(world: World): Promise<void> {
   const stage = await startWithDataBlobs(world, 1);
   const { cluster, soon, told, held, squeeze } = stage;
@@ -205,7 +212,7 @@ export async function unmountedShare(world: World): Promise<void> {
   demand(!hasLeft, 'copy-given-up', () => 'data blobs were left to the folder below the share');
   await told('failing-archive');
 
-  // A leader that only reads depends on the store as much.
+  // A leader with a read-only archive depends on the store just as much.
   const { workerOptions } = cluster;
   cluster.workerOptions = { ...workerOptions, archive: { readOnly: true } };
   stage.restartWorkers();
@@ -222,7 +229,10 @@ export async function unmountedShare(world: World): Promise<void> {
   await soon('no-way-out', 'the data blobs have gone to the share', () => Math.max(...held()) === 0);
 }
 
-/** The data blobs of a copy of a cluster rot, and the original's archive has others under the same ids. They must not stand in. */
+/**
+ * The data blobs of a copied cluster rot. The original's archive has different blobs with the same ids, which must not
+ * be used.
+ */
 export async function foreignDataBlobs(world: World): Promise<void> {
   const stage = await startWithDataBlobs(world, 1);
   const { cluster, archive } = stage;
@@ -244,7 +254,9 @@ export async function foreignDataBlobs(world: World): Promise<void> {
   demand(!(await succeeds(exportSnapshot(stage))), 'record-changed', () => "another's records are exported");
 }
 
-/** Without tiering, the archive and the scribes repair each other's data blobs, and a full disk sends none away. */
+/**
+ * Without tiering, the archive and the scribes repair each other's data blobs, and a full disk deletes no data blob.
+ */
 export async function repairedDataBlobs(world: World): Promise<void> {
   const stage = await startWithDataBlobs(world, 1);
   const { cluster, random, archive, soon, held, keysIn } = stage;
@@ -252,7 +264,7 @@ export async function repairedDataBlobs(world: World): Promise<void> {
   // The power fails while a store that writes in place has half a data blob.
   bucket.stored = (cut) => {
     if (!cut.includes('/packs/')) return;
-    bucket.harm(cut, 'cut');
+    bucket.injectFault(cut, 'cut');
     stage.restartWorkers();
     const id = Number(cut.slice(-16));
     bucket.stored = () =>
@@ -273,7 +285,8 @@ export async function repairedDataBlobs(world: World): Promise<void> {
   const disk = cluster.diskOf(cluster.scribes[0]!);
   disk.capacityBytes += 512 * KIBIBYTE - disk.freeBytes;
   const ids = stage.filesOn(cluster.scribes[0]!).map(([name]) => idOfFile(name));
-  for (const key of keysIn('packs')) if (ids.includes(Number(key.slice(-16)))) bucket.harm(key, random.pick(HARMS));
+  for (const key of keysIn('packs'))
+    if (ids.includes(Number(key.slice(-16)))) bucket.injectFault(key, random.pick(STORE_FAULTS));
   await world.sleep(3000);
   await soon('never-repaired', 'the archive is whole', stage.isWhole);
   demand(`${held()}` === before, 'copy-given-up', () => `without tiering the scribes have ${held()} data blobs`);
@@ -285,7 +298,8 @@ export async function repairedDataBlobs(world: World): Promise<void> {
     cluster.scribes.flatMap(stage.filesOn).every(([, file]) => !file.isCorrupt),
   );
 
-  // The newest pass gets 200 more data blobs to read. It may read two objects a second, and has saved up for 30 s at most.
+  // The newest pass gets 200 more data blobs to read. It may read two objects a second, and has saved up for 30 s at
+  // most.
   const extra = Array.from({ length: 200 }, (_, at) => 1_000_000 + at);
   for (const id of extra) await archive.putDataBlob(id, [recordOf(id)]);
   const { segments } = await archive.lister().generationAt();
@@ -311,7 +325,7 @@ export async function lastHolder(world: World): Promise<void> {
   stage.squeeze(...others);
   await soon('no-way-out', 'one scribe has data blobs', () => held().filter(Boolean).length === 1);
 
-  bucket.stored = (key) => key.includes('/packs/') && bucket.harm(key, random.pick(HARMS));
+  bucket.stored = (key) => key.includes('/packs/') && bucket.injectFault(key, random.pick(STORE_FAULTS));
   for (const key of keysIn('packs')) bucket.stored(key);
   const remove = () => admin.changeMembers({ kind: 'remove', scribeId: leaver.name }, { deadlineMillis: 60_000 });
   for (const leave of [remove, () => replaceScribe(stage, 0, () => world.sleep(1000))]) {
@@ -324,7 +338,10 @@ export async function lastHolder(world: World): Promise<void> {
   await stage.read();
 }
 
-/** A cluster is restored without a data blob. It serves all else, tells of the loss, and is well once the log is trimmed past it. */
+/**
+ * A cluster is restored without one data blob. It must serve the rest, report the loss, and be healthy after a trim
+ * past it.
+ */
 export async function partialRestore(world: World): Promise<void> {
   const stage = await startWithDataBlobs(world, 1);
   const { cluster, random, soon } = stage;
@@ -334,9 +351,9 @@ export async function partialRestore(world: World): Promise<void> {
   await soon('archive-stalls', 'it is archived', () => stage.keysIn('snapshots').length > 0);
   const ids = stage.filesOn(cluster.scribes[0]!).map(([name]) => idOfFile(name));
   for (const server of [...cluster.scribes, ...cluster.workers]) cluster.kill(server);
-  world.bucket.harm(
+  world.bucket.injectFault(
     stage.keysIn('packs').filter((key) => ids.includes(Number(key.slice(-16))))[1]!,
-    random.pick(HARMS),
+    random.pick(STORE_FAULTS),
   );
   const { withArchive } = cluster.operator.load('ops/operator/archive/open.js');
   const { restoreFromArchive } = cluster.operator.load('ops/operator/archive/restore.js');
@@ -382,7 +399,10 @@ export async function partialRestore(world: World): Promise<void> {
   demand((await unreadableFrom(next)).length === 0, 'record-lost', () => 'the trim has cost later records');
 }
 
-/** Log, snapshots and code are repaired while the scribes have them. After that, the loss is told, and a snapshot covers it. */
+/**
+ * The archive's log, snapshots and code are repaired while the scribes still have them. After that, a loss is reported,
+ * and a new snapshot covers it.
+ */
 export async function repairedHistory(world: World): Promise<void> {
   const scene = await start(world);
   const { cluster, random } = scene;
@@ -401,10 +421,10 @@ export async function repairedHistory(world: World): Promise<void> {
   await writeAround(() => snapshot(scene));
   await soon('never-repaired', 'a pass has begun', () => (progress()?.scrub?.passed ?? 0) > 0);
   demand(progress()?.scrub?.repaired === 0, 'idle-uploads', () => 'a good object was written again');
-  // The loss of the newest objects is that of `archiveLosses`.
+  // The scenario `archiveLosses` covers the loss of the newest objects.
   for (const key of [...keysIn('log').slice(1, -1), ...keysIn('parts'), ...keysIn('bundles')])
-    world.bucket.harm(key, random.pick(HARMS));
-  for (const key of keysIn('snapshots')) world.bucket.harm(key, 'damage');
+    world.bucket.injectFault(key, random.pick(STORE_FAULTS));
+  for (const key of keysIn('snapshots')) world.bucket.injectFault(key, 'damage');
   await soon(
     'never-repaired',
     'the archive is whole',
@@ -414,7 +434,7 @@ export async function repairedHistory(world: World): Promise<void> {
   // Without their pointers, these losses would look like retention.
   await writeAround(() => snapshot(scene));
   const oldest = [keysIn('log')[0]!, keysIn('snapshots')[0]!];
-  for (const key of oldest) world.bucket.harm(key, 'lose');
+  for (const key of oldest) world.bucket.injectFault(key, 'lose');
   await soon('never-repaired', 'the oldest objects are back', () =>
     oldest.every((key) => world.bucket.objects.has(key)),
   );
@@ -425,7 +445,7 @@ export async function repairedHistory(world: World): Promise<void> {
   await soon('log-unbounded', 'the log is dropped', () =>
     cluster.scribes.every(({ node }) => node?.status().logStart.index === progress()?.snapshotIndex),
   );
-  for (const key of keysIn('log')) world.bucket.harm(key, 'damage');
+  for (const key of keysIn('log')) world.bucket.injectFault(key, 'damage');
   await told('damaged-archive');
   await soon(
     'never-repaired',
@@ -433,7 +453,7 @@ export async function repairedHistory(world: World): Promise<void> {
     async () => (await verifyArchive(archive)).spans.at(-1)?.last.index === leaderOf(cluster)?.commitIndex,
   );
 
-  world.bucket.stored = (key) => key.includes('/bundles/') && world.bucket.harm(key, random.pick(HARMS));
+  world.bucket.stored = (key) => key.includes('/bundles/') && world.bucket.injectFault(key, random.pick(STORE_FAULTS));
   for (const key of keysIn('bundles')) world.bucket.stored(key);
   await writeAround(() => snapshot(scene));
   demand(progress()?.snapshotIndex === 0, 'not-archived', () => 'a snapshot counts as archived without its code');

@@ -1,4 +1,4 @@
-/** The parts of which scenarios are made: a cluster under load, and its faults. */
+/** The building blocks of scenarios: a cluster under load, and the faults that it can suffer. */
 import { crc32 } from 'node:zlib';
 import { CLUSTER_SUBLOG } from '../../../src/storage/journal-types.ts';
 import type { Random } from '../../../src/tools/stress/random.ts';
@@ -12,12 +12,12 @@ import type { Traits } from './ledger.ts';
 import { COMMAND_BYTES, Workload } from './workload.ts';
 import type { World } from './world.ts';
 
-/** So many commands fill the log up to its bound. */
+/** The number of commands that fill the log up to the size that triggers a snapshot. */
 export const ROUND = Math.ceil(SNAPSHOT_LOG_BYTES / COMMAND_BYTES);
 export const FLAWS = ['loses-first', 'loses-last', 'restores-less', 'throws'] as const;
 export const PROGRESS = 'no-progress-after-faults';
 
-/** What faults need. */
+/** A running cluster, with all that is needed to inject faults into it. */
 export interface Scene {
   readonly world: World;
   readonly random: Random;
@@ -93,7 +93,9 @@ export async function restoreExport({ cluster }: Scene, url = EXPORT_URL): Promi
   cluster.file = (await withArchive({ url }, (it) => restoreFromArchive(it, cluster.file, homes))).cluster;
 }
 
-/** Starts a blank scribe, lets `meanwhile` pass, and has it take the place of the old one, which is gone at once. */
+/**
+ * Starts a blank scribe and waits for `meanwhile`. Then replaces the scribe at `position` by it, and kills the old one.
+ */
 export async function replaceScribe(
   { world, cluster }: Scene,
   position: number,
@@ -127,7 +129,7 @@ export async function dropLog({ world, cluster }: Stage): Promise<void> {
   demand(isDropped, 'log-unbounded', () => 'a scribe has dropped nothing in 20 s of writes');
 }
 
-/** The blobs and labels. */
+/** The files of a scribe's snapshots and bundles, including their labels. */
 export const objectsOn = (cluster: Cluster, scribe: Scribe): [string, File][] =>
   [...cluster.diskOf(scribe).blobs.files].filter(([name]) => /^[\da-f]{64}\./.test(name));
 

@@ -1,4 +1,4 @@
-/** Timers that throw, and the events of a typed state machine. */
+/** A scenario for timers that throw, and for the events that a typed state machine emits. */
 import { demand } from '../violation.ts';
 import { start } from './archive-scenarios.ts';
 import { ALARMS, type alarmsIn } from './edges/alarms.ts';
@@ -10,7 +10,10 @@ import type { World } from './world.ts';
 
 const LONG = { deadlineMillis: 60_000 };
 
-/** Four timers throw through faults. One is cancelled and one dropped; once the cause is fixed, the others fire once each. */
+/**
+ * Four timers keep throwing amid faults. One is cancelled and one dropped. After a fix, the other two must fire once
+ * each.
+ */
 export async function failingTimers(world: World): Promise<void> {
   const scene = await start(world, (cluster) => {
     cluster.workerOptions = { machine: ALARMS };

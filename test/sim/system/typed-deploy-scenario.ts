@@ -1,9 +1,12 @@
-/** The life of a typed state machine's code: slips, a migration, a restore, a rollback amid a deploy, and a newer runtime. */
+/**
+ * A scenario for the life cycle of a typed state machine's code: faulty releases that must be refused, a migration, a
+ * restore, a rollback during a deploy, and a newer runtime.
+ */
 import { pathToFileURL } from 'node:url';
 import type { MachineType } from '../../../src/machine.ts';
 import { FIRST, SECOND } from '../../apps/typed/bank-releases.ts';
 import { demand } from '../violation.ts';
-import { ARCHIVE, demandLevel, leaderOf, start } from './archive-scenarios.ts';
+import { ARCHIVE, demandArchiveCaughtUp, leaderOf, start } from './archive-scenarios.ts';
 import type { Cluster } from './cluster.ts';
 import { Process } from './edges/process.ts';
 import { restoreCluster } from './epoch-scenarios.ts';
@@ -16,6 +19,7 @@ const LONG = { deadlineMillis: 120_000 };
 const DEPLOY_MILLIS = 4000;
 const THIRD = SECOND.replace('2, migrations: {', '3, migrations: { 3: (old) => old,');
 
+/** Typos that a dry run must catch: the correct text, the faulty text, and the expected reason for the refusal. */
 const SLIPS = [
   ['it.balance', 'it.balanse', /money is undefined/],
   ['accounts.set', 'accounts.put', /fails: open: /],
@@ -60,7 +64,7 @@ async function migrate(scene: Scene): Promise<void> {
   const { user, commands } = await connect(scene);
   const { upgradeMachine } = cluster.operator.load('ops/operator/control/upgrade-code.js');
   const upgradeCode = (source: string) => upgradeMachine(cluster.contacts, write(cluster, 'bank.js', source).pathname);
-  // A call that fails already is not held against new code.
+  // A call that also fails with the old code must not count against the new code.
   await commands.add!({ id: 'nobody' }, LONG).catch(() => {});
   await commands.open!('ada', LONG);
   await commands.add!({ id: 'ada', cents: 500 }, { ...LONG, idempotencyKey: 'k' });
@@ -75,7 +79,9 @@ async function migrate(scene: Scene): Promise<void> {
   user.kill();
 }
 
-/** The scribes of a restored cluster lack the old code. */
+/**
+ * Rolls back while a deploy begins. The scribes of the restored cluster lack the old code, so the operator supplies it.
+ */
 async function rollBackAmidDeploy({ world, random, cluster }: Scene): Promise<void> {
   const { planRollback, rollBack } = cluster.operator.load('roll-back.js');
   const workers = cluster.workers.map(({ port }) => `127.0.0.1:${port}`);
@@ -97,7 +103,7 @@ export async function typedDeploys(world: World): Promise<void> {
   });
   const { cluster } = scene;
   await migrate(scene);
-  await demandLevel(scene);
+  await demandArchiveCaughtUp(scene);
   install(cluster, SECOND);
   await restoreCluster(scene, { clusterId: cluster.file.clusterId, index: leaderOf(cluster)!.commitIndex });
   const { commands, version } = await connect(scene);

@@ -1,4 +1,6 @@
-/** Writes to a simulated cluster, remembers what it was told, and checks the promise by that alone. */
+/**
+ * Writes to a simulated cluster and records the answers. `check` compares those answers with the cluster's final state.
+ */
 import type { Client, ScriptoriumError } from '../../../src/index.ts';
 import { demand } from '../violation.ts';
 import type { Cluster } from './cluster.ts';
@@ -68,8 +70,8 @@ export class Workload {
   }
 
   /**
-   * The promise. All workers are replaced, so only the scribes have the state. What the new ones rebuild must explain every
-   * answer in `told`, with the version of the code that gave it.
+   * The main check of most scenarios. It restarts all workers, so that only the scribes have the state. The state that
+   * the new workers rebuild must explain every answer in `told`, with the version of the code that gave that answer.
    */
   async check(told: readonly Told[] = this.told): Promise<readonly Line[]> {
     const cluster = this.#cluster;

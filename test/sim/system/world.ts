@@ -1,6 +1,6 @@
 /**
- * Runs asynchronous code in virtual time. After each event, all promises that it has settled run to their end before the
- * next event begins, so a seed always replays.
+ * Runs asynchronous code in virtual time. After each event, all promise callbacks that the event has triggered run
+ * before the next event begins, so a seed always gives the same run.
  */
 import { Random } from '../../../src/tools/stress/random.ts';
 import { Schedule } from '../schedule.ts';
@@ -27,16 +27,16 @@ export class World {
   readonly exported = new Bucket();
   /** The capacity of disks that are formatted from now on. */
   newDiskBytes = 2 ** 40;
-  /** By the directory of their journal. */
+  /** The disks, by the directory of their journal. */
   readonly disks = new Map<string, Disk>();
   /** What the scenario did and what the servers logged. */
   readonly trace: string[] = [];
   events = 0;
   /** Added to all wall clocks. */
   jumpedMillis = 0;
-  /** Added to the wall clock of the processes of a name. */
+  /** The error that is added to a process's wall clock, by the name of the process. */
   readonly clockErrors = new Map<string, number>();
-  /** The version of Node.js with which the process of a name is started from now on, if it is not 20. */
+  /** The major version of Node.js with which a process starts, by its name. The default is 20. */
   readonly nodeMajors = new Map<string, number>();
   /** Processes that are started from now on have a typed runtime whose version is higher by this. */
   runtimesAhead = 0;
@@ -100,7 +100,7 @@ export class World {
         if (this.events % EVENTS_IN_A_TURN === 0) setImmediate(step);
         else void SETTLED.then(afterPromises);
       };
-      // A tick that is asked for by a promise runs when no promise has work left.
+      // When a promise callback calls `nextTick`, the tick runs only after all pending promise callbacks.
       const afterPromises = (): void => process.nextTick(step);
       this.#end = end;
       process.on('unhandledRejection', end);

@@ -1,4 +1,4 @@
-/** Each rule for spares and zones is left out once. */
+/** Mutants that each remove one of the rules for spares and zones. */
 import type { SystemMutant } from './mutants.ts';
 
 const without = (find: string, replace: string, file = 'core/worker/replacement.js') => [{ file, find, replace }];

@@ -1,4 +1,6 @@
-/** A cluster in three zones: one of them is lost, and spares stand by while the network falls apart. */
+/**
+ * Scenarios for a cluster in three zones: the loss of a zone, spares during network partitions, and reads from nearby.
+ */
 
 import { isStable } from '../../../src/core/membership.ts';
 import { membersOf } from '../../../src/core/quorum.ts';
@@ -23,7 +25,10 @@ interface Zoned extends Stage {
   readonly spares: readonly Scribe[];
 }
 
-/** Scribes and workers go round the zones. The spares are among the cluster's scribes, so faults hit them too. */
+/**
+ * Spreads scribes and workers over the zones in turn. The spares are among the cluster's scribes, so faults hit them
+ * too.
+ */
 async function beginZoned(
   world: World,
   spareZones: readonly string[],
@@ -78,7 +83,7 @@ function partition({ world }: Stage, one: readonly Server<unknown>[], other: rea
   for (const left of one) for (const right of other) world.network.part(left.name, right.name);
 }
 
-/** For good: the servers are taken out of the cluster's lists, so that nothing starts them or reads their disks. */
+/** Destroys servers permanently. They are removed from the cluster's lists, so that nothing restarts them. */
 function destroy({ cluster, random }: Stage, victims: readonly Server<unknown>[]): void {
   const isSilent = random.chance(0.5);
   for (const victim of victims) {
@@ -100,7 +105,10 @@ async function loseZone(stage: Stage, zone: string): Promise<void> {
   await workload.check();
 }
 
-/** The leader moves into its zone and stays there, whatever the workers prefer. Then any zone is lost. */
+/**
+ * Leadership must move to the preferred zone, and must not flap if the workers disagree on that zone. Then a zone is
+ * lost.
+ */
 export async function zoneLoss(world: World): Promise<void> {
   const preferred = world.random.pick(ZONES);
   const agree = world.random.chance(0.6);
@@ -211,7 +219,10 @@ export async function spares(world: World): Promise<void> {
   await loseZone(stage, random.pick(['x', 'y', 'y', 'z']));
 }
 
-/** A new worker reads its snapshot in its own zone, and so does a client its queries, until that worker fails. */
+/**
+ * A new worker must read its snapshot in its own zone. A client must query a worker of its zone, until that worker
+ * fails.
+ */
 export async function nearReads(world: World): Promise<void> {
   const stage = await beginZoned(world, [], ['x', 'x', 'x'], BALLAST_BYTES);
   const { cluster, workload, random } = stage;

@@ -1,8 +1,10 @@
-/** A typed state machine with timers. It stands in for a module, and runs on its thread's copy of the code. */
+/**
+ * A typed state machine with timers. The loader uses it in place of a module, with the thread's own copy of the code.
+ */
 import { z } from 'zod';
 import type { Process } from './process.ts';
 
-/** As an option of a worker. */
+/** The value for a worker's `machine` option. */
 export const ALARMS = { name: 'alarms', version: 1, module: new URL('file:///simulated/alarms.js') };
 
 export const alarmsIn = (thread: Process) =>

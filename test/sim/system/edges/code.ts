@@ -1,6 +1,7 @@
 /**
- * Makes one function of the compiled code. Each call of it is a fresh copy of all modules for one simulated process, which
- * reaches Node, the addon and the network only through the arguments. The shipped code has no switches for this.
+ * Bundles the compiled code into one function. Each call of that function makes a fresh copy of all modules for one
+ * simulated process. The copy reaches Node.js, the addon and the network only through the function's arguments, so the
+ * production code needs no test switches. The other files in this folder supply those simulated edges of the system.
  */
 import { readFileSync } from 'node:fs';
 import { basename, join, relative } from 'node:path';
@@ -50,7 +51,7 @@ const CALLED = {
 
 export type Modules = { [Name in keyof typeof CALLED]: Awaited<ReturnType<(typeof CALLED)[Name]>> };
 
-/** The only files of src/ that do not run. A process gets others in their place, by these names. */
+/** The only files of src/ that do not run in the simulation. modules.ts supplies their replacements. */
 const REPLACED = [
   'apps/streams/http/port.js',
   'apps/typed/runtime/determinism.js',
@@ -84,7 +85,7 @@ type Globals = Record<(typeof GLOBALS)[number], unknown>;
 export type Copy = { readonly [Name in keyof Modules]: () => Modules[Name] };
 export type Shipped = (globals: Globals) => Copy;
 
-/** Lets a process stand for a later release of this package. */
+/** Lets a process pose as a later release of this package. */
 const LATER_RUNTIME: Patch = {
   file: 'apps/typed/runtime/bundle.js',
   find: 'const RUNTIME_VERSION = ',

@@ -3,7 +3,7 @@ import type { JournalIdentity } from '../../../../src/base/addon/values.ts';
 import { Folder } from './folder.ts';
 import { Log, type StoredBatch } from './log.ts';
 
-/** Small, so that the room which a scribe keeps for segments is in proportion to the simulated logs. */
+/** Segments are small, so that the space that a scribe reserves for them is in proportion to the simulated logs. */
 export const SEGMENT_BYTES = 1024 * 1024;
 
 const segmentName = (segment: number): string => `segment-${segment.toString(16).padStart(16, '0')}.log`;
@@ -27,15 +27,17 @@ export class Disk {
   readonly identity: JournalIdentity;
   readonly durable = new Logs();
   readonly blobs = new Folder();
-  /** The kept segments, and the empty files that ask for them. */
+  /** The kept segments, and the empty marker files that tell the journal to keep a segment. */
   readonly kept = new Folder();
-  /** The journal's own segments, as far as they have out-of-line values: no other bytes of them are ever read as a file. */
+  /**
+   * The journal's segment files. They hold only out-of-line values, since no other bytes are ever read from the files.
+   */
   readonly segments = new Folder();
   #end = { segment: 1, position: 0 };
   /** Bytes of records that were accepted and are not durable yet. */
   pendingBytes = 0;
   capacityBytes: number;
-  /** Milliseconds that each read and write takes longer. While this is infinite, none ends. */
+  /** The extra delay of each read and write. While it is infinite, no read or write finishes. */
   delayMillis = 0;
 
   constructor(identity: JournalIdentity, capacityBytes: number) {
@@ -43,7 +45,7 @@ export class Disk {
     this.identity = identity;
   }
 
-  /** As a snapshot of the volume would have it. */
+  /** Returns a copy of the disk, like a snapshot of its volume. */
   copy(): Disk {
     const copy = new Disk(this.identity, this.capacityBytes);
     copy.#end = this.#end;

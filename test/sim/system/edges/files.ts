@@ -1,4 +1,7 @@
-/** The files of all simulated machines, apart from journals and blobs: modules, cluster files, notes of scribes. No crash harms them. */
+/**
+ * The files of all simulated hosts, apart from journals and blobs: modules, cluster files and the scribes' small
+ * metadata files. Crashes never damage these files.
+ */
 import { constants, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { ROOT } from '../../../harness/root.ts';

@@ -1,4 +1,6 @@
-/** A folder on a simulated disk. A crash may undo whatever was not synced: the end of a file, and each change of a name. */
+/**
+ * A folder on a simulated disk. A crash may undo what was not synced: the end of a file, and any change of a file name.
+ */
 import { basename } from 'node:path';
 import type { Random } from '../../../../src/tools/stress/random.ts';
 import type { Disk } from './disk.ts';
@@ -23,7 +25,7 @@ const systemError = (code: string, path: string): Error => Object.assign(new Err
 
 export class Folder {
   readonly files = new Map<string, File>();
-  /** Milliseconds that each sync of a file takes longer. */
+  /** The extra delay of each sync of a file. */
   syncMillis = 0;
   #synced = new Map<string, File>();
 

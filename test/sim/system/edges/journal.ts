@@ -1,4 +1,6 @@
-/** The native journal on a simulated disk. A crash keeps what was durable, and a part of the records that followed. */
+/**
+ * A stand-in for the native journal, on a simulated disk. A crash keeps the durable records and a prefix of the others.
+ */
 import { crc32c, type NativeJournal } from '../../../../src/base/addon/addon.ts';
 import type { DamagedRange, JournalIdentity, JournalStats, RecoveryReport } from '../../../../src/base/addon/values.ts';
 import type { FastPathGrant, FastPathProgress } from '../../../../src/core/effects.ts';
@@ -92,15 +94,16 @@ class Journal implements Omit<NativeJournal, 'apply' | 'readThrough' | 'reclaim'
   readonly #pending: Pending[] = [];
   readonly #fastPath = new SteppedFastPath(() => this.#owner.world.schedule.now);
   #lent: LinkEnd | null = null;
-  /** The last record that does not come from the fast path, and the last that the listener was told of. */
+  /** The last record that did not come from the fast path. */
   #awaited = 0;
+  /** The last record that was reported to the listener as durable. */
   #announced = 0;
   #writeSequence = 0;
   #repaired = 0;
   #isWriting = false;
   #isClosed = false;
   #noSpace = false;
-  /** What was refused last. The journal is short of space until that fits. */
+  /** The size of the last refused write. The journal reports a lack of space until that many bytes fit. */
   #wantedBytes = 0;
 
   constructor(owner: Process, disk: Disk, listeners: Listeners) {

@@ -1,4 +1,4 @@
-/** One log of a simulated journal. It accepts and refuses what native/index/log_index.cc does. */
+/** One log of a simulated journal. It accepts and refuses the same changes as native/index/log_index.cc. */
 import type { HardState, IndexTerm, SublogState } from '../../../../src/base/addon/values.ts';
 
 export interface StoredBatch {
@@ -8,7 +8,7 @@ export interface StoredBatch {
   readonly to: number;
   readonly isConfiguration: boolean;
   readonly bytes: Buffer;
-  /** Where it lies. It is set when the journal takes the batch. */
+  /** The batch's position in the segments. It is set when the journal takes the batch. */
   place?: { readonly segment: number; readonly position: number };
   isDurable: boolean;
   /** `hidden`: the bytes are damaged, and nobody has read them since. */

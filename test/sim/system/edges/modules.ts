@@ -1,4 +1,6 @@
-/** What a simulated process gets when it imports something from outside the package. Any other module is empty. */
+/**
+ * The modules that a simulated process gets for its imports from outside the package. Any module not listed is empty.
+ */
 import * as crypto from 'node:crypto';
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
@@ -14,7 +16,7 @@ import { EXPORT_URL } from './store.ts';
 import { mailboxes, poolsOf, threadsOf } from './threads.ts';
 
 const real = createRequire(import.meta.url);
-/** These only compute. */
+/** These modules do no I/O, so a simulated process gets the real ones. */
 const PURE = ['node:assert', 'node:buffer', 'node:events', 'node:path', 'node:url', 'node:util', 'node:zlib'];
 const GIBIBYTE = 2 ** 30;
 

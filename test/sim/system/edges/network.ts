@@ -1,4 +1,7 @@
-/** The `Transport` of simulated processes. Like TCP, a link keeps the order of its frames and delays them while it is cut. */
+/**
+ * The `Transport` of simulated processes. Like TCP, a link keeps the order of its frames and delays them while it is
+ * cut.
+ */
 import type { NativeLink } from '../../../../src/base/addon/addon.ts';
 import { hostAndPort, namesWorker } from '../../../../src/net/address.ts';
 import type {
@@ -16,7 +19,7 @@ import type { Process } from './process.ts';
 
 const BYTES_PER_MILLI = 100_000;
 const RESEND_MILLIS = 200;
-/** What the kernels of both sides take before a sender notices that nobody reads. */
+/** The bytes that the socket buffers of both sides hold before the sender's outbox begins to fill. */
 const KERNEL_BYTES = 256 * 1024;
 const CLOSE_ABNORMAL = 1006;
 
@@ -26,7 +29,7 @@ interface Port {
   readonly accepted: Set<LinkEnd>;
 }
 
-/** Processes whose names begin with `SITE/` have addresses of their own, and reach no others. */
+/** Processes whose names begin with the same `SITE/` form a separate network, with addresses of its own. */
 const siteOf = ({ name }: Process): string => /^\w+\//.exec(name)?.[0] ?? '';
 
 export class Network {
@@ -60,7 +63,7 @@ export class Network {
     return this.#parted.size > 0 && this.#parted.has(`${one.name} ${other.name}`);
   }
 
-  /** `sharesAs`: the role of a server that shares its port. One that has a port to itself gets all callers. */
+  /** `sharesAs` is the role of a server that shares its port. A server with its own port gets all connections. */
   transportOf(owner: Process, sharesAs?: PortShare['role']): Transport {
     return {
       name: 'memory',
@@ -138,7 +141,7 @@ export class Network {
 export class LinkEnd implements Link {
   /** The simulated journal gets this link back from it. */
   readonly native = { links: this, id: 0 } as unknown as NativeLink;
-  /** While the link is lent to a fast path: is offered each frame first. */
+  /** While the link is lent to a fast path, each frame is first offered to this function. */
   takes: ((frame: Uint8Array) => boolean) | null = null;
   readonly certified = null;
   readonly givesFramesAway = true;
@@ -150,7 +153,7 @@ export class LinkEnd implements Link {
   readonly #maxOutboxBytes: number;
   readonly #closed: () => void;
   #handlers: LinkHandlers | null = null;
-  /** What is on its way to the other end, oldest first. */
+  /** The deliveries that are in flight to the other end, oldest first. */
   #sent: (() => void)[] = [];
   #lastArrival = 0;
   #unreadBytes = 0;

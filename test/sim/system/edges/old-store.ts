@@ -1,6 +1,7 @@
 /**
- * A bucket with an archive of any age, which is computed as it is read. Each second has one entry, one segment and one data blob. The
- * first data blob lives for ever, and the others die by the next snapshot.
+ * An archive store that poses as an archive of any age, by computing each object when it is read. Each second of the
+ * archive has one entry, one segment and one data blob. The first data blob stays live, and the others die by the next
+ * snapshot.
  */
 
 import {
@@ -119,7 +120,7 @@ export class OldStore implements Store {
     return [this.#prefix.slice(0, -1)];
   }
 
-  /** It stays as it is. */
+  /** The archive never changes, so puts and deletions are ignored. */
   async put(): Promise<void> {}
   async delete(): Promise<void> {}
   close(): void {}

@@ -1,4 +1,7 @@
-/** What peers learn of each other by TLS: the name in a scribe's certificate, and the answer of one that is not formatted. */
+/**
+ * Stand-ins for what peers learn about each other over TLS during a bootstrap: the name in a scribe's certificate, and
+ * the answer of a blank scribe.
+ */
 import { LOOPBACK_ONLY } from '../../../../src/net/security.ts';
 import type { CertifiedName } from '../../../../src/net/tls/certified-name.ts';
 import type { Answer, Peer } from '../../../../src/ops/bootstrap/forming.ts';

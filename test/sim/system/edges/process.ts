@@ -110,7 +110,7 @@ export class Process {
     for (const run of held) this.after(0, run);
   }
 
-  /** Returns a function that takes the listener back. */
+  /** Returns a function that removes the listener. */
   onKill(listener: () => void): () => void {
     this.#onKill.add(listener);
     return () => this.#onKill.delete(listener);
@@ -129,7 +129,7 @@ class Timer {
   readonly #millis: number;
   readonly #isRepeated: boolean;
   readonly #callback: () => void;
-  /** Counts the calls of `refresh`. An earlier event does nothing. */
+  /** Counts the calls of `refresh`. An event that an earlier call scheduled does nothing. */
   #round = 0;
   #isClosed = false;
 

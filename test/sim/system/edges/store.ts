@@ -4,10 +4,10 @@ import { ScriptoriumError } from '../../../../src/base/errors.ts';
 import type { Store } from '../../../../src/ops/archive/store/store.ts';
 import type { Process } from './process.ts';
 
-/** The one URL that names another store than the cluster's archive. */
+/** The URL of a second store, for exports. Every other URL names the cluster's archive. */
 export const EXPORT_URL = '/simulated/export';
 
-export const HARMS = ['lose', 'cut', 'damage'] as const;
+export const STORE_FAULTS = ['lose', 'cut', 'damage'] as const;
 
 export class Bucket {
   readonly objects = new Map<string, Buffer>();
@@ -28,7 +28,7 @@ export class Bucket {
   /** For the checker: it takes no time, and never fails. */
   readonly direct: Store = this.#store(async (work) => work());
 
-  harm(key: string, how: (typeof HARMS)[number]): void {
+  injectFault(key: string, how: (typeof STORE_FAULTS)[number]): void {
     const bytes = Buffer.from(this.objects.get(key)!);
     const middle = bytes.length >> 1;
     bytes[middle]!++;

@@ -1,4 +1,4 @@
-/** Threads and message ports in virtual time. The shipped code on both of their sides runs as it is. */
+/** Threads and message ports in virtual time. The production code on both sides of a port runs unchanged. */
 import { EventEmitter } from 'node:events';
 import type { Mailbox } from '../../../../src/node/machine/mailbox.ts';
 import { Process } from './process.ts';
@@ -92,7 +92,7 @@ class Thread extends EventEmitter {
     super();
     this.#owner = owner;
     this.#inside = new Process(owner.world, owner.name, owner);
-    // A thread that exits by itself cannot be stopped inside the call. Its death is told at once, and all it does later is lost.
+    // A thread that exits cannot be stopped inside the call. Its exit is reported at once, and its later work is lost.
     this.#forgetExit = this.#inside.onKill(() => this.emit('exit', 1));
   }
 
