@@ -1,8 +1,9 @@
-// The real engine on its disk in memory, for the simulator: no thread, no clock, no randomness but the seed's. The engine
-// is the shipped one, object file by object file; what is made here is only the disk, the queue, and who says when.
+// The simulator's addon. It runs the real journal, called the engine here, on a file system in memory, without a thread
+// or a clock, and with no randomness but the seed's. The journal's object files are those of the product. Only the
+// disk and the write queue are simulated, and JavaScript decides when each write completes.
 //
-// A file that is open when the power goes must not be written any more, and writes in flight point to files: so a crash
-// first takes the image, then closes the journal on the old disk, and only then lets go of that.
+// Closing a journal writes to its files, which must not happen after a power cut. So a crash first copies what survives
+// to a new disk, then closes the journal on the old disk, and only then frees the old disk.
 #include <napi.h>
 
 #include <memory>
@@ -24,10 +25,10 @@ using addon::ToInteger;
 using addon::ToNumber;
 
 constexpr char kDirectory[] = "/disk/journal";
-// Small, so that a run goes through many: the room for some fifty blocks, of which a full disk keeps eight for votes.
+// Small, so that a run fills many segments. A segment holds about fifty blocks, and a full disk keeps eight for votes.
 constexpr uint64_t kSegmentBytes = 256 << 10;
 constexpr uint32_t kBlockBytes = 64 << 10;
-// What one of these holds outside of the heap that JavaScript knows of, roughly.
+// The rough memory that an EngineDisk uses outside the JavaScript heap.
 constexpr int64_t kMemory = 4 << 20;
 
 class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalListener {
@@ -48,7 +49,7 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
          InstanceMethod<&EngineDisk::Admits>("admits"), InstanceMethod<&EngineDisk::NoSpace>("noSpace")});
   }
 
-  // (scribe id, storage uuid, seed, writes in flight): a formatted disk, not opened.
+  // Takes (scribe id, storage uuid, seed, writes in flight). Formats the disk, but does not open the journal.
   explicit EngineDisk(const Napi::CallbackInfo& info) : ObjectWrap(info) {
     Napi::MemoryManagement::AdjustExternalMemory(info.Env(), kMemory);
     Result<Id128> uuid = ToId(info[1], "storageUuid");
@@ -90,7 +91,7 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
     });
   }
 
-  // Recovers; what the log is then.
+  // Recovers the journal, and returns the state of its log.
   Napi::Value Open(const Napi::CallbackInfo& info) {
     durable_ = 0;
     failure_ = Status();
@@ -104,7 +105,7 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
     }
     if (!opened.ok()) return Throw(info.Env(), opened.status());
     journal_ = std::move(opened.value());
-    (void)queue_->TakeSubmitted();  // Of the probe of the write mode.
+    (void)queue_->TakeSubmitted();  // Discards the writes that probed the write mode.
     if (bug_ == Bug::kTears) CutDamagedTail();
     Napi::Object log;
     journal_->VisitSublog(0, [&](const Sublog& sublog) { log = addon::ToObject(info.Env(), sublog); });
@@ -125,7 +126,7 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
     return taken.ok() ? ToNumber(env, taken.value()) : Throw(env, taken.status());
   }
 
-  // A batch that is complete but for its checksums, with them.
+  // Copies a batch and fills in its checksums.
   static Result<std::vector<uint8_t>> ToSealedBatch(const Napi::Value& value) {
     Result<std::span<const uint8_t>> bytes = ToBytes(value, "batch");
     if (!bytes.ok()) return bytes.status();
@@ -162,7 +163,7 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
     return WriteSequence(info.Env(), (journal_.get()->*save)(0, {index.value(), term.value()}));
   }
 
-  // Has the engine hand over what it may; the writes that left since the last time.
+  // Lets the engine submit as many writes as it can. Returns the tags of the writes submitted since the last call.
   Napi::Value Submit(const Napi::CallbackInfo& info) {
     while (journal_->Drive(false)) continue;
     if (!failure_.ok()) return Throw(info.Env(), failure_);
@@ -172,7 +173,7 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
     return array;
   }
 
-  // One write completes; the write sequence number up to which all is durable now, as the engine says.
+  // Completes one write. Returns the write sequence number up to which the engine reports all records as durable.
   Napi::Value Complete(const Napi::CallbackInfo& info) {
     Result<uint64_t> tag = ToInteger(info[0], "write");
     if (!tag.ok()) return Throw(info.Env(), tag.status());
@@ -181,7 +182,7 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
     return failure_.ok() ? ToNumber(info.Env(), durable_) : Throw(info.Env(), failure_);
   }
 
-  // Whole batches from the one that holds an index, about so many bytes.
+  // Takes (from, maxBytes). Returns whole batches, beginning with the batch that holds the index `from`.
   Napi::Value Read(const Napi::CallbackInfo& info) {
     Result<uint64_t> from = ToInteger(info[0], "from");
     Result<uint64_t> max = ToInteger(info[1], "maxBytes");
@@ -207,7 +208,7 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
 
   static std::string PathOf(uint64_t segment) { return JoinPath(kDirectory, SegmentName(segment)); }
 
-  // In the place of one that can not be read.
+  // Writes a good copy in the place of a damaged batch.
   Napi::Value Repair(const Napi::CallbackInfo& info) {
     Result<std::vector<uint8_t>> batch = ToSealedBatch(info[0]);
     if (!batch.ok()) return Throw(info.Env(), batch.status());
@@ -222,7 +223,7 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
     return addon::ToArray(info.Env(), std::exchange(found_, {}));
   }
 
-  // The power goes: of what was not durable, each sector and a prefix of the names may survive, as the seed says.
+  // Cuts the power. The seed decides which unsynced sectors survive, and which prefix of the changes to file names.
   Napi::Value Crash(const Napi::CallbackInfo& info) {
     Result<uint64_t> seed = ToInteger(info[0], "seed");
     if (!seed.ok()) return Throw(info.Env(), seed.status());
@@ -232,7 +233,7 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
     return info.Env().Undefined();
   }
 
-  // A sector that says something, of some segment, turns: one bit of it, or all. Only of a disk that is not open.
+  // Corrupts one non-zero sector of a random segment, in one bit or in all bytes. The journal must be closed.
   Napi::Value Rot(const Napi::CallbackInfo& info) {
     Result<uint64_t> seed = ToInteger(info[0], "seed");
     if (!seed.ok()) return Throw(info.Env(), seed.status());
@@ -260,8 +261,8 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
     return info.Env().Undefined();
   }
 
-  // The content of the durable batch that holds an index turns: one bit of it, or every byte. False if there is none, or
-  // if it is known to be damaged. Whoever has the journal open finds out by reading.
+  // Corrupts the content of the durable batch that holds an index, in one bit or in all bytes. Returns false if there
+  // is no such batch, or if it is known to be damaged. The open journal finds the damage only by reading.
   Napi::Value RotBatch(const Napi::CallbackInfo& info) {
     Result<uint64_t> index = ToInteger(info[0], "index");
     Result<uint64_t> seed = ToInteger(info[1], "seed");
@@ -289,8 +290,8 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
     return FaultFileSystem::MakeDurable(*file.value(), offset, bytes);
   }
 
-  // From now on there is no room for another segment, or there is again, and the engine finds out as its thread would:
-  // by trying, which here is done for whoever asks for more than the last segment takes, but not for more than one.
+  // Makes the disk full, or gives it room again. The journal notices new room only by trying to allocate a segment. Its
+  // thread would do that, so here a request for a third of a segment makes it try.
   Napi::Value SetFull(const Napi::CallbackInfo& info) {
     full_ = info[0].ToBoolean().Value();
     disk_->SetFull(full_);
@@ -298,7 +299,7 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
     return info.Env().Undefined();
   }
 
-  // Whether so many batches, of so many bytes together, would be taken now; with none, whether small records would be.
+  // Takes (batches, bytes). Returns whether the journal has room for them, or for small records if `batches` is 0.
   Napi::Value Admits(const Napi::CallbackInfo& info) {
     Result<uint64_t> batches = ToInteger(info[0], "batches");
     Result<uint64_t> bytes = ToInteger(info[1], "bytes");
@@ -310,7 +311,7 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
     return Napi::Boolean::New(info.Env(), !journal_->space().ok());
   }
 
-  // From now on with this bug.
+  // Plants a bug, which takes effect from now on.
   Napi::Value PutIn(const Napi::CallbackInfo& info) {
     Result<uint64_t> bug = ToInteger(info[0], "bug");
     if (!bug.ok()) return Throw(info.Env(), bug.status());
@@ -322,11 +323,11 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
   OpenOptions options_;
   std::unique_ptr<FaultFileSystem> disk_;
   bool full_ = false;
-  SteppedQueue* queue_ = nullptr;  // The journal's.
+  SteppedQueue* queue_ = nullptr;  // Owned by the journal.
   std::unique_ptr<Journal> journal_;
   uint64_t durable_ = 0;
   Status failure_;
-  std::vector<DamagedRange> found_;  // By reading, and not taken yet.
+  std::vector<DamagedRange> found_;  // Damage that reads have found since the last TakeFound.
 };
 
 Napi::Object Initialize(Napi::Env env, Napi::Object exports) {

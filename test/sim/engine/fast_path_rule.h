@@ -1,4 +1,4 @@
-// The shipped rule of the fast path as a JavaScript object. Its time, its journal and its link are the caller's.
+// The real logic of the fast path as a JavaScript object. The caller supplies the time, the journal and the link.
 #ifndef SCRIPTORIUM_TEST_SIM_FAST_PATH_RULE_H_
 #define SCRIPTORIUM_TEST_SIM_FAST_PATH_RULE_H_
 

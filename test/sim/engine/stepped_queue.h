@@ -1,5 +1,5 @@
-// Writes that complete when the simulator says so, in whatever order it likes: the seam between the engine's group
-// commit and virtual time. Each write is durable by itself and not before it completes.
+// A write queue whose writes complete when the simulator says so, and in any order. It connects the journal's group
+// commit to virtual time. Each write becomes durable on its own, at the moment when it completes.
 #ifndef SCRIPTORIUM_TEST_SIM_STEPPED_QUEUE_H_
 #define SCRIPTORIUM_TEST_SIM_STEPPED_QUEUE_H_
 
@@ -11,15 +11,15 @@
 
 namespace scriptorium::sim {
 
-// A bug to put in, to see that the simulator names it. The first two are of the queue, kEarly is of who calls the
-// engine.
+// Bugs that can be planted, to show that the simulator finds them. This queue implements the first two, addon.cc the
+// next three, and engine-disk.ts implements kEarly.
 enum class Bug {
   kNone,
-  kUnsynced,  // a write that was only written is told to be durable
-  kCovers,    // a write that completes is taken to cover those that were handed over after it
-  kCuts,      // a recovery that is refused for what rotted is done again with that cut off
-  kTears,     // what is damaged at the end of the log when a journal opens is cut off as if it were torn
-  kRaw,       // a read gives what stands there, whether it holds or not
+  kUnsynced,  // a write is reported as durable although it was not synced
+  kCovers,    // a completed write also counts for the writes that were submitted after it
+  kCuts,      // when recovery refuses a corrupt journal, the journal is cut at the damage and opened again
+  kTears,     // damaged batches at the end of the log are dropped at opening, as if they were torn
+  kRaw,       // a read returns bytes that fail their checksum
   kEarly,     // a repair counts before it is durable
 };
 
@@ -33,7 +33,7 @@ class SteppedQueue final : public WriteQueue {
     submitted_.push_back(tag);
   }
 
-  // Who waits has the oldest complete: only opening and closing a journal do.
+  // A caller that waits gets the oldest write completed. Only opening and closing a journal wait.
   void Reap(bool wait, std::vector<Completion>* completions) override {
     if (wait && completed_.empty() && !in_flight_.empty()) Complete(in_flight_.front().tag);
     completions->insert(completions->end(), completed_.begin(), completed_.end());
