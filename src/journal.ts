@@ -1,6 +1,6 @@
 /**
- * The storage engine as a durable log for any program, without a cluster. Loads no code for network, threads or
- * logging.
+ * The storage engine as a durable log for any program, without a cluster. Importing this module loads no code for
+ * networking, threads or logging.
  * @packageDocumentation
  */
 export type {

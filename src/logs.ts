@@ -1,5 +1,6 @@
 /**
- * Many small durable logs in one cluster: the client, and the state machine that workers run.
+ * The API of named logs, which are many small durable logs in one cluster. It exports the client (`NamedLogs`), and the
+ * state machine that the workers run (`NAMED_LOGS`).
  * @packageDocumentation
  */
 

@@ -29,8 +29,8 @@ export interface RollbackOptions {
    */
   readonly tls?: string | undefined;
   /**
-   * The module of the old version. Unless the scribes store its bundle, the file must also be in the directory of each
-   * worker's own module.
+   * The module of the old version. If the scribes do not store its bundle, every worker needs a copy of this file, in
+   * the same directory as the module that the worker was started with.
    * @defaultValue the code that ran before the migration
    */
   readonly module?: URL | undefined;
@@ -50,7 +50,7 @@ const checkOptions = optionsCheck<RollbackOptions>({
   module: rule('a URL', (value) => value instanceof URL),
   settings: OBJECT,
 });
-const PLAN = rule('what planRollback has resolved with', (plan) => Array.isArray(Object(plan).groups));
+const PLAN = rule('the result of planRollback', (plan) => Array.isArray(Object(plan).groups));
 /** Loaded on demand, because importing the package's root must not load any code from src/apps. */
 const typed = () => import('./apps/typed/client/rollback.ts');
 /** Long enough for a failover. */
@@ -115,8 +115,8 @@ export async function carryOut(
   await upgradeCodeIf(contacts, await oldCode(now, plan.to, source), approvedPlan).catch(explainMissing);
   const last = (await askLeader(contacts).catch(() => null))?.last;
   if (last?.to === plan.to) return last;
-  const problem = 'the report cannot be read; ask for the plan again';
-  const message = `the state has gone back to version ${plan.to}, but ${problem}`;
+  const problem = 'the report could not be read; plan the rollback again to see the report';
+  const message = `the state was rolled back to version ${plan.to}, but ${problem}`;
   throw new ScriptoriumError('UNREACHABLE', message, { outcome: 'executed' });
 }
 
@@ -148,7 +148,7 @@ async function askLeader(contacts: Contacts): Promise<RollbackAnswer<unknown>> {
     .then(keptIn, (error) => Promise.reject(readFailure(error)));
 }
 
-/** Returns the code for version `to`: the operator's module if one is given, or else the code that last ran it. */
+/** Returns the code for version `to`: the operator's module if given, or else the last code that had that version. */
 async function oldCode(
   { version, kept }: RollbackAnswer<unknown>,
   to: number,
@@ -157,27 +157,27 @@ async function oldCode(
   if (module === undefined && settings !== undefined)
     throw new ScriptoriumError(
       'BAD_OPTION',
-      'the settings of a rollback need its module; or roll back first, and then deploy them',
+      'settings for a rollback require a module; give the module too, or roll back first and then deploy the settings',
     );
   const state = kept.find((one) => one.version === to);
   if (state === undefined) {
     const others = kept.map((one) => one.version).join(' or ');
     const remedy = others === '' ? 'go forward with a migration, or restore from an archive' : `go back to ${others}`;
-    throw refused(`the state has version ${version}, and an earlier one of version ${to} is not kept; ${remedy}`);
+    throw refused(`the state has version ${version}, and the state of version ${to} is not kept; ${remedy}`);
   }
   if (module !== undefined) return (await CodeLibrary.open({ module, settings })).offered;
-  if (state.code === null) throw refused(`the code of version ${to} is not known; name its module`);
+  if (state.code === null) throw refused(`the code of version ${to} is not known; give the module of that version`);
   return state.code;
 }
 
 /**
- * Rethrows an error, with a better remedy for CODE_MISSING. The worker's message says to put the missing module beside
- * its own module. That is not enough here, because the old module usually has the same file name as the new one.
+ * Rethrows an error, with a better remedy for CODE_MISSING. The worker's message says to put the missing module next to
+ * the worker's own module. That is not enough here, because the old module usually has the same file name as the new.
  */
 function explainMissing(cause: unknown): never {
   if (!isScriptoriumError(cause) || cause.code !== 'CODE_MISSING') throw cause;
   const remedy =
-    "put the old module beside each worker's own, under another name, and give that as --machine or `module`";
+    "copy the old module into the directory of each worker's module, under another name, and give that file as --machine or `module`";
   const message = `the old code cannot be loaded: ${remedy} (${cause.message})`;
   throw new ScriptoriumError('CODE_MISSING', message, { outcome: cause.outcome, cause });
 }

@@ -1,6 +1,7 @@
 /**
- * The API for writing a service or an engine. A service runs beside the state machine on each worker, and does I/O for
- * it. An engine holds the state in place of a state machine. Begin with {@link ServiceFactory} or {@link Engine}.
+ * The API for writing a service or an engine. A service runs beside the state machine on each worker, and does the I/O
+ * that the state machine may not do. An engine is an external server, such as Redis, that a worker runs in place of a
+ * state machine. Start reading at {@link ServiceFactory} or {@link Engine}.
  * @packageDocumentation
  */
 

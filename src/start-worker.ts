@@ -26,7 +26,7 @@ export interface WorkerNodeOptions extends BareWorkerOptions {
   /**
    * A copy of the cluster's history in an S3 bucket or a folder, which the leader keeps up to date about once a second.
    * @example const archive = { url: 's3://backups/orders', keyFile: '/secret/archive.key', retentionDays: 30 };
-   * @defaultValue none, unless the log names one
+   * @defaultValue none, unless the cluster's configuration already names an archive
    */
   readonly archive?: ArchiveOptions | undefined;
   /**
@@ -51,8 +51,8 @@ const checkOptions = optionsCheck<WorkerNodeOptions>({ ...WORKER_RULES, archive:
 export type LaunchOptions = WorkerSettings & Omit<WorkerNodeOptions, keyof WorkerSettings>;
 
 /**
- * @internal Rejects with BAD_OPTION if the archive options are wrong. A worker that waits for its peers before it
- * starts calls this first, so that the user sees the mistake at once.
+ * @internal Rejects with BAD_OPTION if the archive options are wrong. A node may wait a long time for its peers before
+ * it starts its worker. It calls this function before that wait, so that the user sees the mistake immediately.
  */
 export async function checkArchiveOptions(options: ArchiveOptions | undefined): Promise<void> {
   await archiveService(options);
@@ -69,14 +69,14 @@ async function archiveService(options: ArchiveOptions = {}): Promise<BuiltInServ
 }
 
 /**
- * Starts a worker with the built-in services: for `startWorker`, the command line, an embedded node and a test cluster.
+ * Starts a worker with the built-in services. `startWorker`, the command line, embedded nodes and test clusters use it.
  */
 export async function launchWorker(options: LaunchOptions, overrides?: WorkerOverrides): Promise<WorkerNode> {
   checkOptions(options);
   const logs = { load: async () => (await import('./apps/logs/server/server.ts')).logsServiceWith(options.flushing) };
   const services = { logs, ...BUILT_IN_SERVICES, archive: await archiveService(options.archive) };
-  // Imported on demand, because clients import this file through the package's root, and the worker's thread pool
-  // cannot load inside a client's bundle.
+  // Imported on demand. A client that imports the package also imports this file, and the worker's thread pool fails
+  // to load if that client has been bundled.
   const { WorkerNode } = await import('./node/worker/node.ts');
   return await WorkerNode.launch(services, options, overrides);
 }
@@ -92,12 +92,13 @@ export interface ClusterContacts {
 /** Options of `startWorker`. */
 export interface StartWorkerOptions extends Omit<WorkerNodeOptions, 'clusterId' | 'scribes' | 'workerId' | 'host'> {
   /**
-   * Name of the worker, for people: letters, digits, `.`, `_`, `-`. With `tls`, it must be the one in the certificate.
+   * The name by which operators know the worker: letters, digits, `.`, `_`, `-`. With `tls`, it must match the name in
+   * the certificate.
    * @defaultValue the name of this host and the port, such as `web-1-7120`
    */
   readonly workerId?: string;
   /**
-   * Address to listen on. Any but a loopback address needs `tls` or `insecure`.
+   * Address to listen on. An address other than loopback requires `tls` or `insecure`.
    * @defaultValue `127.0.0.1`
    */
   readonly host?: string;
@@ -130,13 +131,13 @@ const MAX_HOST_CHARACTERS = MAX_ID_LENGTH - ':65535'.length;
  * also forms the cluster.
  *
  * Resolves when the state machine is loaded and the port is listening, without waiting for the scribes. Use the
- * worker's `ready` to wait for them. Calls made earlier wait until their deadline.
+ * worker's `ready` to wait for them. A call that is made before the worker is ready waits, up to its deadline.
  * @param cluster - The path of a file that `scriptorium init` or `dev` has written, which is read once; or the
  * cluster's id and the addresses of its scribes.
  * @example
  *   const machine = { module: new URL('./seats.js', import.meta.url) };
  *   await startWorker('data/cluster.json', { port: 7120, machine });
- * @throws BAD_OPTION, also if the file is unreadable or malformed; BAD_CERTIFICATE, PORT_IN_USE, ADDRESS_UNAVAILABLE,
+ * @throws BAD_OPTION (also if the file is unreadable or malformed), BAD_CERTIFICATE, PORT_IN_USE, ADDRESS_UNAVAILABLE,
  * NOT_BUILT; STATE_MACHINE_FAILED if the module cannot be loaded.
  */
 export async function startWorker(cluster: string | ClusterContacts, options: StartWorkerOptions): Promise<WorkerNode> {

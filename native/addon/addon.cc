@@ -42,14 +42,14 @@ Napi::Value Crc32cOf(const Napi::CallbackInfo& info) {
   Result<uint64_t> start = info[1].IsUndefined() ? Result<uint64_t>(0) : ToInteger(info[1], "start");
   Result<uint64_t> end = info[2].IsUndefined() ? Result<uint64_t>(size) : ToInteger(info[2], "end");
   if (!start.ok() || !end.ok() || start.value() > end.value() || end.value() > size) {
-    return Throw(info.Env(), BadArgument("start and end must be integers within bytes"));
+    return Throw(info.Env(), BadArgument("start and end must be integers with 0 <= start <= end <= bytes.length"));
   }
   const size_t from = start.value();
   return Napi::Number::New(info.Env(), Crc32c(bytes.value().data() + from, end.value() - from));
 }
 
-// JavaScript: sumBlocks(data, sums). Divides `data` into as many equal blocks as `sums` has room for 32-bit numbers,
-// and writes the checksum of each block to `sums`.
+// JavaScript: sumBlocks(data, sums). Divides `data` into `sums.byteLength / 4` blocks of equal size, and writes the
+// 32-bit checksum of each block to `sums`.
 Napi::Value SumBlocks(const Napi::CallbackInfo& info) {
   Result<std::span<const uint8_t>> data = ToBytes(info[0], "data");
   Result<std::span<const uint8_t>> sums = ToBytes(info[1], "sums");
@@ -72,7 +72,7 @@ Napi::Value Allocate(const Napi::CallbackInfo& info) {
       info.Env(),
       [descriptor = static_cast<int>(descriptor.value()), bytes = static_cast<off_t>(bytes.value())] {
         const int error = posix_fallocate(descriptor, 0, bytes);
-        return error == 0 ? Status() : FromErrno(error, "fallocate", "the reserve");
+        return error == 0 ? Status() : FromErrno(error, "fallocate", "the reserve file");
       },
       [](Napi::Env env) -> Napi::Value { return env.Undefined(); });
 }
@@ -229,7 +229,8 @@ Napi::Value OffsetInPage(const Napi::CallbackInfo& info) {
 
 Napi::Value Hold(const Napi::CallbackInfo& info) { return Napi::Number::New(info.Env(), HoldMemory()); }
 
-// Returns freed heap memory to the kernel. glibc otherwise keeps it if it lies below memory in use. musl needs no call.
+// Returns freed heap memory to the kernel. Without this call, glibc keeps freed memory that lies at a lower address
+// than memory that is still in use. The C library musl needs no such call.
 Status TrimHeap() {
 #ifdef __GLIBC__
   malloc_trim(0);

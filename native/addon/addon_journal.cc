@@ -116,8 +116,8 @@ void NativeJournal::Deliver(Napi::Env env) {
   const Napi::HandleScope scope(env);
   // Clear the "wake-up queued" flag before reading the events, so that any later event queues a new wake-up.
   is_wake_queued_.store(false);
-  // The engine's threads can report events before `journal_` is set, and even if opening fails. Such events stay queued
-  // until Open() has succeeded and wakes this function again.
+  // The journal's threads can report events before `journal_` is set, and even if opening fails. Such events stay
+  // queued until Open() has succeeded and causes another call of this function.
   if (!recovered_ || on_durable_.IsEmpty()) return;
   if (driveable_.exchange(false) && watch_ != nullptr) Drive();
   if (handed_back_.exchange(false) && lent_ != nullptr) on_handed_back_.Call({});
@@ -169,9 +169,9 @@ void NativeJournal::Drive() {
 }
 
 Napi::Value NativeJournal::Flush(const Napi::CallbackInfo& info) {
-  // flush() does nothing if the engine writes on its own thread, or if the journal is not open.
+  // `watch_` is null if the journal writes on its own thread, or is not open. There is then nothing to do.
   if (watch_ == nullptr) return info.Env().Undefined();
-  // flush() never calls a JavaScript listener. The event loop calls the listeners after a write completes.
+  // flush() must not call a JavaScript listener. If a write has already completed, the event loop reports it soon.
   Drive();
   if (durable_write_sequence_ > delivered_write_sequence_) watch_->Soon();
   return info.Env().Undefined();
@@ -209,7 +209,7 @@ void NativeJournal::UpdateReference(Napi::Env env) {
 
 Napi::Value NativeJournal::Open(const Napi::CallbackInfo& info) {
   const Napi::Env env = info.Env();
-  if (std::exchange(opened_, true)) return Rejected(env, BadArgument("a journal is opened once"));
+  if (std::exchange(opened_, true)) return Rejected(env, BadArgument("a journal can be opened only once"));
   // Prevent garbage collection of this journal object while queued calls to JavaScript may still use the object.
   Ref();
   wake_ = Wake::New(env, "scriptorium journal", 0, 1, this,
@@ -272,8 +272,8 @@ Napi::Value NativeJournal::Close(const Napi::CallbackInfo& info) {
 Napi::Value NativeJournal::WriteSequence(Napi::Env env, const Result<uint64_t>& write_sequence) {
   if (!write_sequence.ok()) return Throw(env, write_sequence.status());
   last_write_sequence_ = write_sequence.value();
-  // The fast path's thread may have made the record durable already. OnDurable() did not wake JavaScript then, because
-  // `last_write_sequence_` did not include the record yet.
+  // The fast path's thread may already have made the record durable. In that case OnDurable() did not wake JavaScript,
+  // because it did not know yet that JavaScript waits for this record (`last_write_sequence_`). So wake it here.
   if (durable_write_sequence_ >= write_sequence.value()) WakeUp();
   UpdateReference(env);
   return ToNumber(env, write_sequence.value());
@@ -295,7 +295,7 @@ Napi::Value NativeJournal::FinishAndAppend(const Napi::CallbackInfo& info) {
   auto array = info[0].As<Napi::Uint8Array>();
   Result<uint64_t> length = ToInteger(info[1], "length");
   if (!length.ok()) return Throw(info.Env(), length.status());
-  if (length.value() > array.ByteLength()) return Throw(info.Env(), BadArgument("length must lie within batches"));
+  if (length.value() > array.ByteLength()) return Throw(info.Env(), BadArgument("length must not exceed the buffer"));
   return WriteSequence(info.Env(), journal_->FinishAndAppend(std::span(array.Data(), length.value())));
 }
 
@@ -309,7 +309,9 @@ Napi::Value NativeJournal::GrantFastPath(const Napi::CallbackInfo& info) {
   for (const Status& status : {grant.status(), valid_millis.status(), headroom_bytes.status()}) {
     if (!status.ok()) return Throw(env, status);
   }
-  if (lent_ != nullptr || !info[5].IsFunction()) return Throw(env, BadArgument("one grant at a time, with a listener"));
+  if (lent_ != nullptr || !info[5].IsFunction()) {
+    return Throw(env, BadArgument("the previous grant must be revoked, and onHandedBack must be a function"));
+  }
   const std::shared_ptr<Link> link = usable_ ? NativeLinks::Find(info[0], info[1]) : nullptr;
   const std::shared_ptr<Connection> connection = link == nullptr ? nullptr : link->Lend();
   if (connection == nullptr) return Napi::Boolean::New(env, false);
@@ -354,8 +356,8 @@ std::optional<FastPath::Progress> NativeJournal::Revoke() {
 }
 
 Napi::Value NativeJournal::Report(Napi::Env env, const FastPath::Progress& progress) {
-  // The report includes the durable write sequence number. So a separate call of the listener is needed only if
-  // JavaScript waits for a record that it has appended itself.
+  // This report tells JavaScript the durable write sequence number, so that number counts as delivered. The exception
+  // is when JavaScript waits for a record that it appended itself: `on_durable_` must then still be called.
   if (last_write_sequence_ <= delivered_write_sequence_)
     delivered_write_sequence_ = std::max<uint64_t>(delivered_write_sequence_, progress.durable_write_sequence);
   return ToObject(env, progress);
@@ -447,12 +449,12 @@ Napi::Value NativeJournal::ReadThrough(const Napi::CallbackInfo& info) {
   return ReadPlanned(info.Env(), journal_->PlanReadThrough(sublog, index, max_bytes), info[3]);
 }
 
-// Returns a promise of the planned batches. Recent batches are copied from memory at once. Others are read from disk on
-// the thread of `reads_`.
+// Returns a promise of the batches in `plan`. Recent batches are copied from memory immediately. Older batches are read
+// from disk on the thread of `reads_`.
 Napi::Value NativeJournal::ReadPlanned(Napi::Env env, Result<ReadPlan> plan, const Napi::Value& memory) {
   if (!plan.ok()) return Rejected(env, plan.status());
   Napi::Uint8Array bytes = MemoryFor(env, memory, plan.value().bytes);
-  // The allocation fails while the JavaScript thread is being terminated. Nobody waits for the result then.
+  // The allocation fails while the JavaScript thread is being terminated. The result is then no longer needed.
   if (bytes.IsEmpty()) return env.Undefined();
   if (journal_->ReadRecent(plan.value(), bytes.Data())) {
     Deferred deferred(env);

@@ -1,11 +1,11 @@
 // Exposes a Journal (journal/journal.h) to JavaScript, and brings the journal's events to the JavaScript thread.
 //
 // With io_uring, the JavaScript thread submits the writes, and the event loop watches the ring for completions. In the
-// other write modes, a thread of the engine writes, and wakes JavaScript through a thread-safe function of Node-API.
+// other write modes, a thread of the journal writes, and wakes JavaScript through a thread-safe function of Node-API.
 // At most one call of that function is queued, and one call can report many events.
 //
-// While the fast path (link/fast_path.h) is granted, its thread watches the ring in place of the event loop. JavaScript
-// is then woken only for records that it has appended itself.
+// While the fast path (link/fast_path.h) is granted, its thread watches the ring in place of the event loop. A write
+// that completes then wakes JavaScript only if JavaScript is waiting for a record that it appended itself.
 #ifndef SCRIPTORIUM_ADDON_JOURNAL_H_
 #define SCRIPTORIUM_ADDON_JOURNAL_H_
 
@@ -96,7 +96,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   void OnDurable(uint64_t write_sequence) override {
     const bool is_taken = fast_path_.OnDurable(write_sequence);
     durable_write_sequence_ = write_sequence;
-    // JavaScript need not wake up if the fast path has handled the event and JavaScript waits for no record of its own.
+    // Do not wake JavaScript if the fast path has handled the event and JavaScript is not waiting for any record.
     if (is_taken && last_write_sequence_ <= delivered_write_sequence_) return;
     // If this call comes from Drive() on the JavaScript thread, the caller of Drive() delivers the event.
     if (std::this_thread::get_id() != thread_ || !driving_) WakeUp();
@@ -178,9 +178,9 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
     if (!usable_) Throw(env, Status(Code::kClosed, "the journal is not open"));
     return usable_;
   }
-  // Accepts a closed journal, so that JavaScript can still read its state.
+  // Like CheckOpen(), but also accepts a journal that was closed since, so that JavaScript can still read its state.
   bool CheckRecovered(Napi::Env env) {
-    if (!recovered_) Throw(env, Status(Code::kClosed, "the journal was never open"));
+    if (!recovered_) Throw(env, Status(Code::kClosed, "the journal has not been opened"));
     return recovered_;
   }
   void ShutDown() {
@@ -230,7 +230,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
 
   const std::thread::id thread_ = std::this_thread::get_id();
   bool driving_ = false;        // True while the JavaScript thread writes blocks to disk in Drive().
-  LoopWatch* watch_ = nullptr;  // Watches the ring for completed writes. Null if an engine thread writes.
+  LoopWatch* watch_ = nullptr;  // Watches the ring for completed writes. Null if a thread of the journal writes.
   std::atomic<bool> driveable_{false};
   std::atomic<bool> space_changed_{false};
   std::atomic<bool> blocked_on_space_{false};
@@ -238,7 +238,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   Wake wake_;
   std::atomic<bool> is_wake_queued_{false};  // True while a call of `wake_` is queued.
   std::atomic<uint64_t> durable_write_sequence_{0};
-  std::mutex mutex_;  // Guards the fields below, which the engine's threads write.
+  std::mutex mutex_;  // Guards the fields below, which the journal's threads write.
   Status failure_;
   std::vector<AnsweredRead> answered_;
   std::vector<DamagedRange> damage_;  // Damaged ranges not yet reported to JavaScript.

@@ -1,4 +1,5 @@
-// Implements Link and NativeLinks (addon_links.h). All of this code runs on the JavaScript thread.
+// Implements Link and NativeLinks (addon_links.h), through which JavaScript reads and writes a server's native links.
+// All of this code runs on the JavaScript thread.
 #include "addon/addon_links.h"
 
 #include <fcntl.h>
@@ -14,19 +15,19 @@ namespace scriptorium::addon {
 namespace {
 
 constexpr napi_type_tag kLinksTag = {0x6b1f0c5d2a7e4391, 0x9d3c58e1b40f7a26};
-// Events reach JavaScript in a shared buffer. Each has this header, followed by its bytes: u32 link id, u32 length,
-// u16 kind, u16 close code, and u32 microseconds for which the event was held back.
+// Events reach JavaScript in a shared buffer. Each event is a header followed by a payload. The header holds: u32 link
+// id, u32 payload length, u16 kind, u16 close code, and u32 microseconds for which the event was held back.
 constexpr size_t kEventHeaderBytes = 16;
 constexpr size_t kMinEventsBytes = 4096;
-// A held reply (link/held_reply.h) is delivered after this time even without a quorum, so that the leader also sees the
-// progress of a slow scribe.
+// A leader holds a scribe's reply to an append back from JavaScript until a quorum has replied (link/held_reply.h).
+// After this time the reply is delivered even without a quorum, so that the leader sees a slow scribe's progress too.
 constexpr uint64_t kMaxHeldMillis = 2;
 
 }  // namespace
 
 bool Link::Start(Napi::Env env) {
   watch_ = LoopWatch::Start(env, connection_->descriptor(), [this](Napi::Env env, int events) {
-    const std::shared_ptr<Link> kept = shared_from_this();  // A listener may close the link.
+    const std::shared_ptr<Link> kept = shared_from_this();  // Keeps the link alive if the listener closes it.
     OnEvents(env, events);
   });
   if (watch_ == nullptr) return false;
@@ -38,8 +39,8 @@ bool Link::Start(Napi::Env env) {
 std::shared_ptr<Connection> Link::Lend() {
   const bool is_quiet = connection_->input() == Connection::State::kOpen && connection_->outbox_bytes() == 0;
   if (!is_reading() || owes_item_ || reply_.is_held() || !is_quiet) return nullptr;
-  // Do not lend while a message is arriving. Each part of a slow message counts as a heartbeat, and only the event
-  // loop reports these parts to JavaScript.
+  // Do not lend the link while a message is only partly received. JavaScript counts each part of a slow message as a
+  // heartbeat, and the fast path would not report those parts.
   if (connection_->reader().in_message()) return nullptr;
   is_lent_ = true;
   Update();
@@ -52,7 +53,7 @@ void Link::TakeBack(bool was_handed_back) {
   owes_item_ = was_handed_back;
   if (watch_ == nullptr) return;
   Update();
-  watch_->Soon();  // The reader may already hold frames, for which the socket will not become readable again.
+  watch_->Soon();  // Deliver the frames that are already buffered. No socket event will announce them.
 }
 
 void Link::OnEvents(Napi::Env env, int events) {
@@ -74,8 +75,8 @@ void Link::OnEvents(Napi::Env env, int events) {
   Update();
 }
 
-// Delivers the received messages and control frames to JavaScript, with one call for each. The listener may lend the
-// link during a call, and the next frame then belongs to the fast path's thread.
+// Delivers the received messages and control frames to JavaScript, with one call of the listener for each. Stops if the
+// listener lends the link to the fast path, because the fast path's thread then reads the remaining frames.
 void Link::DeliverItems(Napi::Env env) {
   using Kind = FrameReader::Kind;
   while (is_reading() && !env.IsExceptionPending()) {
@@ -158,13 +159,13 @@ std::shared_ptr<Link> NativeLinks::Find(const Napi::Value& links, const Napi::Va
   return link == nullptr ? nullptr : link->shared_from_this();
 }
 
-// JavaScript: new NativeLinks(events, listener), where `events` is the shared buffer. The caller must keep both alive.
-// This object holds them weakly while no link is open, because the listener refers back to it and would keep it from
-// being garbage-collected.
+// JavaScript: new NativeLinks(events, listener), where `events` is the shared buffer. The caller must keep both
+// arguments alive, because this object references them only weakly while no link is open. The listener refers back to
+// this object, so a strong reference would form a cycle that is never garbage-collected.
 NativeLinks::NativeLinks(const Napi::CallbackInfo& info) : ObjectWrap(info) {
   const Result<std::span<const uint8_t>> events = ToBytes(info[0], "events");
   if (!events.ok() || events.value().size() < kMinEventsBytes || !info[1].IsFunction()) {
-    Throw(info.Env(), BadArgument("links need a buffer of at least 4096 bytes and a listener"));
+    Throw(info.Env(), BadArgument("the arguments must be a buffer of at least 4096 bytes and a listener"));
     return;
   }
   auto array = info[0].As<Napi::Uint8Array>();
@@ -184,9 +185,10 @@ void NativeLinks::OnEnvironmentEnd(void* self) {
   for (const auto& [id, link] : std::exchange(links->links_, {})) link->Close();
 }
 
-// JavaScript: open(descriptor, isDialled, maxFrameBytes, maxOutboxBytes, answer, rest, session). `answer` is the HTTP
-// response to send first, `rest` is what has already arrived after the upgrade, and `session` is a TLS session or null.
-// Returns the link's id, or 0 if the process has no file descriptor left. The session is consumed in both cases.
+// JavaScript: open(descriptor, isDialled, maxFrameBytes, maxOutboxBytes, answer, rest, session). Opens a link on a
+// duplicate of `descriptor`. `answer` is the HTTP response to send first, `rest` holds the bytes that already arrived
+// after the HTTP upgrade, and `session` is a TLS session or null. Returns the link's id, or 0 if the process has no
+// file descriptor left. In both cases, the caller can no longer use `session`.
 Napi::Value NativeLinks::Open(const Napi::CallbackInfo& info) {
   const Napi::Env env = info.Env();
   const Result<uint64_t> descriptor = ToInteger(info[0], "descriptor");
@@ -262,8 +264,8 @@ Napi::Value NativeLinks::OutboxBytes(const Napi::CallbackInfo& info) {
   return ToNumber(info.Env(), link == nullptr ? 0 : link->connection_->outbox_bytes());
 }
 
-// JavaScript: awaitQuorum(quorum, commit). Holds replies back until `quorum` links have reported a durable index above
-// `commit`. A quorum of 0 turns this off.
+// JavaScript: awaitQuorum(quorum, commit). Holds the scribes' replies back until `quorum` links have reported a durable
+// index above the commit index `commit`. If `quorum` is 0, no replies are held back.
 void NativeLinks::AwaitQuorum(const Napi::CallbackInfo& info) {
   const Result<uint64_t> quorum = ToInteger(info[0], "quorum");
   const Result<uint64_t> commit = ToInteger(info[1], "commit");
@@ -291,8 +293,8 @@ void NativeLinks::Queue(uint32_t id, Event event, uint16_t code, std::span<const
   queued_bytes_ += kEventHeaderBytes + bytes.size();
 }
 
-// Calls the listener with the queued events. If a message is too large for the shared buffer, it is the only event, and
-// `own_memory` holds its bytes.
+// Calls the listener with the queued events. A message that is too large for the shared buffer is delivered as the only
+// event of its call, with its bytes in `own_memory`.
 void NativeLinks::Deliver(Napi::Env env, Napi::Value own_memory) {
   const size_t bytes = std::exchange(queued_bytes_, 0);
   if (bytes == 0 || env.IsExceptionPending()) return;

@@ -23,10 +23,11 @@ class Link : public std::enable_shared_from_this<Link> {
   Link(NativeLinks& links, uint32_t id, std::shared_ptr<Connection> connection)
       : links_(links), id_(id), connection_(std::move(connection)) {}
 
-  // Stops reading, and returns the connection for the fast path's thread to read. Returns null if the event loop still
-  // has work to do on this link, such as unsent bytes or an incomplete message.
+  // Stops reading on the event loop, and returns the connection so that the fast path's thread can read it. Returns
+  // null if the event loop still has work to do on this link, such as unsent bytes or an incomplete message.
   std::shared_ptr<Connection> Lend();
-  // Resumes reading after Lend(). `was_handed_back` is true if the fast path asked to end its grant.
+  // Resumes reading after Lend(). `was_handed_back` is true if the fast path itself gave the link back, for example
+  // because it met a frame that it cannot handle.
   void TakeBack(bool was_handed_back);
 
  private:
@@ -47,8 +48,8 @@ class Link : public std::enable_shared_from_this<Link> {
   HeldReply reply_;
   uint64_t seen_bytes_ = 0;  // Number of bytes that had been received at the last DeliverState().
   bool is_lent_ = false;
-  // True from a hand-back until the event loop has delivered a frame. The link is not lent meanwhile, because a frame
-  // that the fast path refuses could otherwise pass back and forth between the threads forever.
+  // True after the fast path has handed the link back, until the event loop has delivered a frame. The link is not lent
+  // during that time. Otherwise a frame that the fast path refuses could pass between the two threads forever.
   bool owes_item_ = false;
   bool has_reported_end_ = false;
   bool has_reported_close_ = false;
@@ -89,7 +90,9 @@ class NativeLinks final : public Napi::ObjectWrap<NativeLinks> {
   Napi::Reference<Napi::Uint8Array> events_reference_;
   std::span<uint8_t> events_;  // Shared with JavaScript.
   size_t queued_bytes_ = 0;
-  uint64_t quorum_ = 0;  // Number of links that must report an index above `commit_`. If 0, no reply is held back.
+  // On a leader, the scribes' replies are held back until `quorum_` links have reported a durable index above the
+  // commit index `commit_` (link/held_reply.h). If `quorum_` is 0, no reply is held back.
+  uint64_t quorum_ = 0;
   uint64_t commit_ = 0;
   bool has_hook_ = false;
 };

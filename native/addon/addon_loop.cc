@@ -69,7 +69,8 @@ void LoopWatch::OnEnvironmentEnd(napi_async_cleanup_hook_handle, void* watch) {
 
 void LoopWatch::OnEvents(uv_poll_t* poll, int status, int events) {
   auto* watch = static_cast<LoopWatch*>(poll->data);
-  // After an error on a socket, libuv has stopped watching it. The listener finds the error when it reads or writes.
+  // After a socket error, libuv stops watching the socket. Report the awaited events as ready, so that the listener
+  // reads or writes, and gets the error from that call.
   watch->Call(status < 0 ? std::exchange(watch->awaited_, 0) : events);
 }
 

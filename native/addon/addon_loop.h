@@ -1,5 +1,6 @@
-// Watches a file descriptor in the event loop of Node.js, so that completed writes and network traffic need no
-// extra thread. Use only on the JavaScript thread. Stop() or the end of the environment deletes the object.
+// Watches a file descriptor in the event loop of Node.js, so that the addon can handle completed writes and network
+// traffic without an extra thread. Use only on the JavaScript thread. The object deletes itself after Stop(), or when
+// its Node.js environment (the main thread or a worker thread) exits.
 #ifndef SCRIPTORIUM_ADDON_LOOP_H_
 #define SCRIPTORIUM_ADDON_LOOP_H_
 
@@ -18,7 +19,7 @@ class LoopWatch {
 
   // Calls `ready` while `descriptor` is readable. Returns null if the event loop accepts no more handles.
   static LoopWatch* Start(Napi::Env env, int descriptor, Listener ready);
-  // Chooses the events of the descriptor to wait for; 0 for none.
+  // Sets which events of the descriptor to wait for: a mask of UV_READABLE and UV_WRITABLE, or 0 for none.
   void Await(int events);
   // Calls `ready` once after this time. The timer does not keep the process alive.
   void SetTimeout(uint64_t millis);

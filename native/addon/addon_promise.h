@@ -1,5 +1,5 @@
-// A JavaScript promise that C++ settles later. While the JavaScript thread is being terminated, the promise cannot be
-// created, and all calls do nothing.
+// Wraps a JavaScript promise that the addon's C++ code settles later. Node-API cannot create a promise while the
+// JavaScript thread is being terminated. In that case, the methods of the wrapper do nothing.
 #ifndef SCRIPTORIUM_ADDON_PROMISE_H_
 #define SCRIPTORIUM_ADDON_PROMISE_H_
 

@@ -13,7 +13,8 @@
 
 namespace scriptorium::addon {
 
-// Runs `work` on another thread, then `value` on the JavaScript thread to create the result of the promise.
+// Runs the function `work` on another thread. Then calls the function `value` on the JavaScript thread, and resolves
+// the promise with its result. If `work` has failed, the promise is rejected instead.
 class Task final : public Napi::AsyncWorker {
  public:
   using Work = std::function<Status()>;

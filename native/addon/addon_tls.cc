@@ -71,7 +71,7 @@ Napi::Value NativeTlsSession::Exchange(const Napi::CallbackInfo& info) {
   const Result<std::span<const uint8_t>> arrived = ToBytes(info[0], "arrived");
   const Result<std::span<const uint8_t>> to_send = ToBytes(info[1], "toSend");
   if (!arrived.ok() || !to_send.ok()) return Throw(env, arrived.ok() ? to_send.status() : arrived.status());
-  if (session_ == nullptr) return Throw(env, Status(Code::kClosed, "this session was closed, or a link has taken it"));
+  if (session_ == nullptr) return Throw(env, Status(Code::kClosed, "the TLS session is closed or belongs to a link"));
   ByteQueue plain(0);
   session_->input().Append(arrived.value());
   const TlsSession::State state = session_->Decrypt(plain);
@@ -87,7 +87,7 @@ Napi::Value NativeTlsSession::Exchange(const Napi::CallbackInfo& info) {
 
 Napi::Value NativeTlsSession::Peer(const Napi::CallbackInfo& info) {
   const Napi::Env env = info.Env();
-  if (session_ == nullptr || !session_->is_established()) return Throw(env, BadArgument("there is no peer now"));
+  if (session_ == nullptr || !session_->is_established()) return Throw(env, BadArgument("no established TLS session"));
   Napi::Array certificates = Napi::Array::New(env);
   for (const std::vector<uint8_t>& shown : session_->PeerCertificates()) {
     certificates[certificates.Length()] = Napi::Buffer<uint8_t>::Copy(env, shown.data(), shown.size());

@@ -26,7 +26,7 @@ class NativeTlsSession final : public Napi::ObjectWrap<NativeTlsSession> {
  private:
   Napi::Value Exchange(const Napi::CallbackInfo& info);
   Napi::Value Peer(const Napi::CallbackInfo& info);
-  // Frees the session at once. The garbage collector would be late, because it cannot see the session's memory.
+  // Frees the session immediately. The garbage collector cannot see the session's memory, and would free it too late.
   void Close(const Napi::CallbackInfo&) { session_.reset(); }
 
   std::unique_ptr<TlsSession> session_;

@@ -6,7 +6,7 @@
 namespace scriptorium::addon {
 namespace {
 
-// Sets the property `value` of `log` to a copy of a sublog's value, unless that value is empty.
+// Copies `value`, the metadata stored beside a sublog's entries, to the property `log.value`. Skips an empty value.
 void SetValue(Napi::Object log, const std::vector<uint8_t>& value) {
   if (!value.empty()) log["value"] = Napi::Buffer<uint8_t>::Copy(log.Env(), value.data(), value.size());
 }

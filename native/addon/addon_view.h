@@ -51,8 +51,8 @@ class NativeView final : public Napi::ObjectWrap<NativeView> {
 
   void Close(const Napi::CallbackInfo&) { view_->reset(); }
 
-  // JavaScript: read(sublog, index, maxBytes, isLastIndex). Resolves with whole batches. They end at `index` if
-  // `isLastIndex` is true, and start there otherwise.
+  // JavaScript: read(sublog, index, maxBytes, isLastIndex). Resolves with whole batches. The batch that contains
+  // `index` is the last of them if `isLastIndex` is true, and the first otherwise.
   Napi::Value Read(const Napi::CallbackInfo& info) {
     const View view = *view_;
     if (view == nullptr) return Rejected(info.Env(), Status(Code::kClosed, "the log was closed"));
@@ -72,7 +72,8 @@ class NativeView final : public Napi::ObjectWrap<NativeView> {
         });
   }
 
-  // The open view, or null. The slot is shared with the task that opens the view, which may outlive this object.
+  // Points to the open view, or to null. The task that opens the view shares this pointer, because the task may outlive
+  // this object.
   const std::shared_ptr<View> view_ = std::make_shared<View>();
 };
 

@@ -40,17 +40,19 @@ constexpr bool kSupported = false;
 #endif
 
 constexpr size_t kStackBytes = 64 << 10;
-// How long the child outlives its parent. Freeing the memory takes CPU time, which electing a new leader needs first.
+// How long the child outlives its parent. The kernel frees the shared memory when the child exits. That takes CPU time,
+// so the child waits until a new leader has had time to be elected.
 constexpr timespec kTimeout = {0, 250'000'000};
 constexpr int kNicest = 19;
 
-// Main function of the child process. `argument`: read end of a pipe that closes when the parent process dies.
+// The child's main function. `argument` points to the read end of a pipe that closes when the parent process dies.
 int Hold(void* argument) {
   const long reading = *static_cast<int*>(argument);
   Call(SYS_prctl, PR_SET_NAME, reinterpret_cast<long>("memory-holder"));
   Call(SYS_setsid);  // Leave the parent's process group, so that killing the whole group does not kill this process.
   Call(SYS_setpriority, PRIO_PROCESS, 0, kNicest);
-  // Close all inherited files except the read end of the pipe: with a copy of the write end, the pipe never closes.
+  // Close all inherited files except the read end of the pipe. If the child kept its copy of the write end, the read
+  // below would never return.
   if ((reading > 0 && Call(SYS_close_range, 0, reading - 1) < 0) || Call(SYS_close_range, reading + 1, ~0U) < 0) {
     Call(SYS_exit_group, 0);
   }

@@ -1,6 +1,6 @@
-// Implements readAt() for JavaScript, which reads byte ranges of files that are open for direct I/O, on a worker
-// thread. Direct I/O needs aligned offsets, lengths and memory. This code accepts any, and copies through an aligned
-// buffer where necessary.
+// Implements readAt() for JavaScript. It reads byte ranges from files that are open for direct I/O, and does so on a
+// background thread. Direct I/O needs aligned offsets, lengths and memory. readAt() also accepts unaligned ones, and
+// then copies the bytes through an aligned buffer.
 #ifndef SCRIPTORIUM_ADDON_READ_AT_H_
 #define SCRIPTORIUM_ADDON_READ_AT_H_
 
@@ -55,8 +55,8 @@ struct FileRead {
   }
 };
 
-// JavaScript: readAt(descriptor, position, into, …), with three arguments for each read. Resolves with an array that
-// has the number of bytes read, or the negated errno, for each read.
+// JavaScript: readAt(descriptor, position, into, …), with three arguments for each read. Resolves with an array of one
+// result per read: the number of bytes read, or the negated errno.
 inline Napi::Value ReadAt(const Napi::CallbackInfo& info) {
   auto reads = std::make_shared<std::vector<FileRead>>();
   auto memory = std::make_shared<std::vector<Napi::ObjectReference>>();

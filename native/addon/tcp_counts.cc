@@ -1,5 +1,5 @@
-// Reads the kernel's statistics of a TCP connection (tcp_counts.h). This file is compiled by itself, because the
-// kernel's TCP header conflicts with the C library's.
+// Reads the kernel's statistics of a TCP connection for the addon (tcp_counts.h). The code needs a file of its own,
+// because the kernel's TCP header conflicts with the C library's.
 #include "addon/tcp_counts.h"
 
 #include <linux/tcp.h>
@@ -9,7 +9,7 @@
 namespace scriptorium {
 
 std::optional<TcpCounts> CountsOf(int descriptor) {
-  // An older kernel fills only the first fields. The others stay 0.
+  // An older kernel fills in only the first fields of `info`. The remaining fields stay 0.
   tcp_info info{};
   socklen_t length = sizeof info;
   if (getsockopt(descriptor, IPPROTO_TCP, TCP_INFO, &info, &length) != 0) return std::nullopt;

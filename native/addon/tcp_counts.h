@@ -1,4 +1,4 @@
-// Asks the kernel how well a TCP connection works: how long packets take, and how many were lost.
+// Asks the kernel for the statistics of a TCP connection: how long packets take, and how many were lost.
 #ifndef SCRIPTORIUM_TCP_COUNTS_H_
 #define SCRIPTORIUM_TCP_COUNTS_H_
 
@@ -18,7 +18,7 @@ struct TcpCounts {
   uint32_t late_packets = 0;
 };
 
-// Returns nothing if the descriptor is not a TCP connection.
+// Returns the statistics of the connection `descriptor`, or nullopt if it is not a TCP connection.
 std::optional<TcpCounts> CountsOf(int descriptor);
 
 }  // namespace scriptorium

@@ -1,4 +1,5 @@
-// A zeroed memory buffer with the alignment that O_DIRECT needs. Can use huge pages if aligned to 2 MiB or more.
+// A zeroed memory buffer with the alignment that O_DIRECT needs. If the alignment is 2 MiB or more, the buffer requests
+// huge pages.
 #ifndef SCRIPTORIUM_ALIGNED_BUFFER_H_
 #define SCRIPTORIUM_ALIGNED_BUFFER_H_
 
@@ -23,8 +24,8 @@ class AlignedBuffer {
   AlignedBuffer(size_t bytes, size_t alignment)
       : size_(RoundUp(bytes, alignment)), data_(static_cast<uint8_t*>(std::aligned_alloc(alignment, size_))) {
     if (data_ == nullptr) {
-      // This is not an assertion, because running out of memory is not a bug. A failed `new` ends the process too.
-      std::fputs("Scriptorium is out of memory and stops. Nothing that was acknowledged is lost.\n", stderr);
+      // Abort, as a failed `new` does. This is not an assertion, because running out of memory is not a bug.
+      std::fputs("Scriptorium is out of memory and must stop. No acknowledged write is lost.\n", stderr);
       std::abort();
     }
     // Ask for huge pages before the memory is first used. Without huge pages, the buffer works but is slower.

@@ -1,5 +1,5 @@
-// Assertions, which are on in every build. After one of its invariants has broken, a journal that went on writing could
-// destroy acknowledged data. A crash is safer, because recovery is designed for a crash at any instruction.
+// Assertions, which are enabled in every build. A journal that kept writing with a broken invariant could destroy
+// acknowledged data. A crash is safer, because recovery is designed for a crash at any instruction.
 //
 // An assertion guards only against bugs in this code. Input from a disk, a peer or a JavaScript caller must be refused
 // with a Status before it reaches an assertion, and a failed system call is not a bug.

@@ -1,5 +1,6 @@
 // Memory for the blocks that the journal writes. Blocks are cut from slabs, which are large buffers with huge pages.
-// The kernel must pin each page of a direct write, and with small pages that took as long as the write itself.
+// Huge pages matter because the kernel pins every page of a direct write. With small pages, the pinning took as long
+// as the write itself.
 #ifndef SCRIPTORIUM_BLOCK_MEMORY_H_
 #define SCRIPTORIUM_BLOCK_MEMORY_H_
 
@@ -11,7 +12,7 @@
 
 namespace scriptorium {
 
-// The memory of one block. It keeps its slab alive.
+// The memory of one block. Holds a reference to its slab, so the slab is not freed while the block is in use.
 class BlockMemory {
  public:
   BlockMemory() = default;

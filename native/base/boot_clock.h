@@ -6,8 +6,8 @@
 
 namespace scriptorium {
 
-// Returns the milliseconds since the machine was booted. Time in suspension counts, because a lease must expire even
-// while its holder's machine is suspended (R22).
+// Returns the milliseconds since the computer was booted. This includes any time during which the computer was
+// suspended, because a lease must expire even while its holder is suspended (R22).
 inline double BootMillis() {
   timespec now;
   clock_gettime(CLOCK_BOOTTIME, &now);

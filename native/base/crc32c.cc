@@ -1,4 +1,5 @@
-// Implements CRC32C (crc32c.h): with the CRC instructions of x86-64 and ARM64, and with lookup tables elsewhere.
+// Implements CRC32C (crc32c.h). Uses the CRC instructions of x86-64 and ARM64 if available, and otherwise lookup
+// tables.
 #include "base/crc32c.h"
 
 #include <array>
@@ -59,7 +60,8 @@ constexpr size_t kStripeBytes = 1024;
 using ShiftTable = std::array<std::array<uint32_t, 256>, 4>;
 
 constexpr ShiftTable MakeShiftTable(size_t zero_bytes) {
-  // columns[i] is what the checksum `1 << i` becomes after `zero_bytes` zero bytes, which must be a power of two.
+  // columns[i] is what the checksum `1 << i` becomes after `zero_bytes` zero bytes. `zero_bytes` must be a power of
+  // two.
   std::array<uint32_t, 32> columns{};
   for (uint32_t bit = 0; bit < 32; ++bit) {
     uint32_t crc = uint32_t{1} << bit;
@@ -105,7 +107,7 @@ SCRIPTORIUM_CRC_TARGET inline uint32_t Step8(uint32_t crc, uint64_t word) {
   return static_cast<uint32_t>(_mm_crc32_u64(crc, word));
 }
 SCRIPTORIUM_CRC_TARGET inline uint32_t Step1(uint32_t crc, uint8_t byte) { return _mm_crc32_u8(crc, byte); }
-// Asks the processor itself, because `__builtin_cpu_supports` needs a library that not every compiler has.
+// Uses CPUID directly, because `__builtin_cpu_supports` needs a runtime library that not every compiler has.
 bool HasInstruction() {
   unsigned eax;
   unsigned ebx;

@@ -7,7 +7,7 @@
 
 namespace scriptorium {
 
-// Returns the checksum of `data`. `crc` is the checksum of the data before it, or 0 if there is none.
+// Returns the checksum of `data`. To continue a checksum over several calls, pass the previous result as `crc`.
 uint32_t Crc32c(const uint8_t* data, size_t bytes, uint32_t crc = 0);
 
 inline constexpr size_t kCrcSectorBytes = 512;

@@ -1,5 +1,5 @@
-// The counters of one open journal. Any thread may read them. Each is atomic by itself, so counters that are read
-// together may belong to slightly different times.
+// The counters of one open journal. Any thread may read them. Each counter is atomic, but the set is not, so counters
+// that are read together may reflect slightly different moments.
 #ifndef SCRIPTORIUM_STATS_H_
 #define SCRIPTORIUM_STATS_H_
 

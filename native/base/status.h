@@ -23,7 +23,7 @@ enum class Code : uint8_t {
   kNotEmpty,
   kWrongIdentity,
   kLocked,
-  kStillWritten,  // The kernel still writes data of a killed process to this directory. Try again later.
+  kStillWritten,  // A killed process still has disk writes in progress in this directory. Try again later.
   kUnsupportedFormat,
   kCorrupt,
   kUncertainTail,

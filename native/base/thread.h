@@ -1,5 +1,5 @@
-// A thread that reports a failure to start as a Status. Systems limit the number of threads, and std::thread reports
-// that with an exception, which would end the process because the addon is compiled without exceptions.
+// A thread that reports a failure to start as a Status. Starting fails when the system's limit on threads is reached.
+// std::thread would throw in that case, which would abort the process, because the addon is built without exceptions.
 #ifndef SCRIPTORIUM_THREAD_H_
 #define SCRIPTORIUM_THREAD_H_
 
@@ -20,13 +20,13 @@ class Thread {
   Thread(const Thread&) = delete;
   Thread& operator=(const Thread&) = delete;
 
-  // Starts the thread. Returns RESOURCE_EXHAUSTED if the system refuses one. Call this once, and Join() afterwards.
-  // `name`, of at most 15 characters, shows in `top` and in the report of a benchmark.
+  // Starts the thread, or returns RESOURCE_EXHAUSTED if it cannot be created. Call this once, and Join() afterwards.
+  // `name` must have at most 15 characters. It appears in `top` and in benchmark reports.
   Status Start(const char* name, std::function<void()> work) {
     SCRIPTORIUM_ASSERT(!started_, "a running thread is not started again");
     auto given = std::make_unique<std::function<void()>>(std::move(work));
     const int error = pthread_create(&thread_, nullptr, Run, given.get());
-    if (error != 0) return Status(Code::kExhausted, "the system gives this process no further thread");
+    if (error != 0) return Status(Code::kExhausted, "the system cannot create another thread for this process");
     pthread_setname_np(thread_, name);
     (void)given.release();
     started_ = true;

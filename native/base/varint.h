@@ -1,5 +1,6 @@
-// Stores whole numbers in as few bytes as they need. Each byte holds seven bits, lowest first; its top bit means that
-// another byte follows. After invalid input, the reader's ok() stays false and every value is zero.
+// Varints: unsigned integers stored in as few bytes as they need. Each byte holds seven bits of the number, least
+// significant first. The top bit of a byte is set if another byte follows. Once a VarintReader has met invalid input,
+// its ok() stays false and all further reads return zero.
 #ifndef SCRIPTORIUM_VARINT_H_
 #define SCRIPTORIUM_VARINT_H_
 
@@ -27,7 +28,7 @@ class VarintReader {
       if (at == kMaxVarintBytes - 1 && byte > 1) break;  // The number has more than 64 bits.
       value |= static_cast<uint64_t>(byte & 0x7f) << (7 * at);
       if (byte >= 0x80) continue;
-      if (byte == 0 && at > 0) break;  // Refuse a needless zero byte: each number has only one valid encoding.
+      if (byte == 0 && at > 0) break;  // Reject a trailing zero byte, so that each number has only one encoding.
       rest_ = rest_.subspan(at + 1);
       return value;
     }

@@ -8,7 +8,8 @@
 namespace scriptorium {
 namespace {
 
-// The first byte of a base record's payload says whether the record is the head or describes a sublog.
+// A segment begins with a head record, which counts the sublogs, followed by one base record for each sublog. The first
+// byte of the payload tells the two kinds apart.
 constexpr uint8_t kHead = 0;
 constexpr uint8_t kSublog = 1;
 
@@ -24,8 +25,9 @@ IndexTerm NextIndexTerm(VarintReader* from) {
   return {index, from->NextUpTo(kMaxInteger)};
 }
 
-// Returns true if `base` describes a log that can exist. The term runs must cover exactly the entries from the start of
-// the log to its tail, terms must never decrease, and no configuration may lie beyond the tail.
+// Returns true if `base` describes a log that can exist. The term runs (ranges of entries with the same term) must
+// cover exactly the entries from the start of the log to its tail. Terms must never decrease, and no configuration may
+// lie beyond the tail.
 bool IsConsistent(const SublogBase& base) {
   if (base.tail.index < base.log_start.index || base.tail.term < base.log_start.term) return false;
   if (base.tail.index == base.log_start.index) {

@@ -1,7 +1,7 @@
 // Base records let the journal delete old segment files without forgetting the state that their records built up.
 //
-// Each segment begins with a "base": a head record that gives the number of sublogs, and then one record for each
-// sublog. That record holds everything about the sublog except its entries, such as its tail, term and vote. Recovery
+// Each segment begins with a "base": a head record that gives the number of sublogs, followed by one base record for
+// each sublog. A base record holds the sublog's state, such as its tail, term and vote, but not its entries. Recovery
 // can therefore start at any segment whose base is complete. A base that a crash left incomplete has no effect.
 #ifndef SCRIPTORIUM_BASE_RECORD_H_
 #define SCRIPTORIUM_BASE_RECORD_H_

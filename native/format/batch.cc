@@ -28,9 +28,9 @@ Result<BatchHeader> ReadFields(std::span<const uint8_t> bytes) {
   header.content_bytes = Load<uint32_t>(at + 44);
   header.content_crc = Load<uint32_t>(at + 48);
   if (header.count == 0) return Bad("no entries");
-  if (header.first_index == 0) return Bad("indexes start at 1");
+  if (header.first_index == 0) return Bad("the first index is 0, but indexes start at 1");
   if (header.sublog > kMaxInteger || header.term > kMaxInteger || header.first_index > kMaxInteger - header.count) {
-    return Bad("sublog, term or index beyond 2^53");
+    return Bad("the sublog, term or index exceeds 2^53");
   }
   if (header.bytes() > kMaxBatchBytes) return Bad("longer than 4 MiB");
   // Each log entry takes at least 4 bytes, for its length, so the size of the content limits the number of entries.
@@ -49,7 +49,7 @@ bool HasValidPlace(const uint8_t* batch) {
 }  // namespace
 
 bool IsWholeBulk(const BatchHeader& header, std::span<const uint8_t> batch) {
-  // An out-of-line value consists of whole blocks, and carries one checksum for each block.
+  // An out-of-line value consists of whole 4 KiB blob blocks, and carries one checksum for each.
   constexpr uint64_t kBlockBytes = 4096;
   constexpr uint64_t kSumBytes = 4;
   constexpr uint64_t kMaxDataBlobBytes = 64 << 20;

@@ -53,7 +53,7 @@ struct BatchHeader {
   uint64_t bytes() const { return kBatchHeaderBytes + uint64_t{content_bytes}; }
   uint64_t last_index() const { return first_index + count - 1; }
   bool lost() const { return timestamp_millis == kLostTime; }
-  // Returns the checksum of the content as it was written. A lost batch stores the complement of this checksum.
+  // Returns the content checksum that the batch was written with. (A lost batch stores that checksum inverted.)
   uint32_t written_crc() const { return lost() ? ~content_crc : content_crc; }
   // Returns the checksum of the original, undamaged content, or nothing if the batch is lost.
   std::optional<uint32_t> known_content_crc() const { return lost() ? std::nullopt : std::optional(content_crc); }
@@ -75,12 +75,13 @@ bool IsWholeBulk(const BatchHeader& header, std::span<const uint8_t> batch);
 // header or the place field is damaged.
 bool MakeStub(std::span<uint8_t> start);
 
-// Lowers the entry count of a valid batch to at most `count`, and updates the header's checksum. This serves a log that
-// was truncated inside the batch. The bytes of the dropped entries stay in the content, where readers ignore them.
+// Lowers the entry count of a valid batch to at most `count`, and updates the header's checksum. This is needed when a
+// log was truncated inside the batch. The bytes of the dropped entries stay in the content, where readers ignore them.
 void LimitCount(uint8_t* batch, uint32_t count);
 
 // Overwrites the header of the damaged batch in `bytes` with one that marks the batch as lost. The other fields come
-// from `known`. The content checksum is wrong on purpose, so that readers keep rejecting the batch after it is moved.
+// from `known`. The content checksum is wrong on purpose, so that readers still reject the batch after compaction has
+// copied it to another segment.
 void WriteLostHeader(const BatchHeader& known, std::span<uint8_t> bytes);
 
 }  // namespace scriptorium

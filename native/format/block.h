@@ -1,17 +1,18 @@
 // Blocks and records, the units in which the journal writes. docs/internals/disk-format.md has the layouts.
 //
-// This folder defines the journal's files. A journal is a directory of segment files (segment.h). A segment holds
-// blocks, and the blocks of all segments form one numbered stream. A block is what one group commit writes, and holds
-// records, such as a batch of log entries (batch.h), a vote or a truncation. The other files describe:
+// Overview of this folder, which defines the journal's files: a journal is a directory of segment files (segment.h).
+// A segment holds blocks, which are numbered consecutively across all segments. One group commit writes one block. A
+// block holds records, such as a batch of log entries (batch.h), a vote or a truncation. The other headers describe:
 //   base_record.h    the records at the start of a segment, which repeat the state of all sublogs
 //   footer.h         the list of records at the end of a full segment; trailer.h says where that list is
 //   free_segment.h   the reuse of old segment files, helped by prior_content.h and sector_sums.h
 //   identity.h       the file that says which scribe and cluster own the directory
-//   superblock.h     the file that records how far the stream was durable
+//   superblock.h     the file that names a block known to be durable
 //
-// A block header holds the block's offset, a random number of its segment and the checksum of the previous block's
-// header. So a block is valid only in the place for which it was written. The header also says which blocks were
-// durable when this block was submitted. Recovery uses that to tell an interrupted write from damaged data (R29).
+// A block header holds the block's offset, the random nonce of its segment, and the checksum of the previous block's
+// header. So a block is valid only in the place for which it was written. The header also says which earlier blocks
+// were durable when this block was submitted. If such an earlier block is invalid, recovery knows that the block was
+// damaged later, and is not a write that a crash interrupted (R29).
 #ifndef SCRIPTORIUM_BLOCK_H_
 #define SCRIPTORIUM_BLOCK_H_
 
@@ -55,13 +56,13 @@ struct BlockHeader {
   uint32_t record_count = 0;
   uint32_t content_crc = 0;
   uint32_t previous_crc = 0;  // Header checksum of the previous block; 0 for the first block of a journal.
-  // Number of this block's sectors that happen to equal what the file held there before. If recovery finds more sectors
-  // with the old content than this, a crash interrupted the write.
+  // Number of this block's sectors whose new content happens to equal the file's old content. If recovery finds a
+  // higher number of sectors with the old content, a crash interrupted the write.
   uint32_t same_sectors = 0;
   uint32_t header_crc = 0;
 };
 
-// Decodes the block header in the first 64 of `bytes`. Returns false if it is invalid. Does not check the records.
+// Decodes the 64-byte block header at `bytes`. Returns false if the header is invalid. Does not check the records.
 bool ParseBlockHeader(const uint8_t* bytes, BlockHeader* header);
 
 // Writes the 64 bytes of the header to `to`, and stores the resulting checksum in `header->header_crc`.
@@ -74,7 +75,7 @@ enum class RecordType : uint8_t {
   kTruncatePrefix = 4,  // Drops the entries up to an index.
   kCommitHint = 5,      // Says up to which index entries are known to be committed.
   // Type 6 is reserved for snapshots.
-  kSeal = 7,         // Empty. Written after a pause, so that a block header records that earlier blocks are durable.
+  kSeal = 7,         // Empty. Written after a pause, only so that its block's header shows earlier blocks as durable.
   kFooter = 8,       // Lists the records of a full segment (footer.h).
   kRelease = 9,      // Says that the segments below a number are no longer needed.
   kBase = 10,        // Repeats the state of a sublog at the start of a segment (base_record.h).
@@ -122,7 +123,7 @@ class BlockBuffer {
   // Adds a record, and returns the offset of its payload in the block. The caller must first check Fits().
   uint32_t Append(RecordType type, uint64_t sublog, uint64_t ordinal, std::span<const uint8_t> payload);
   // Pads the block and writes its header, after which data() is ready for the disk. `prior` describes the old content
-  // of the file, and is needed for BlockHeader::same_sectors. Unless `sums` is null, it gets each sector's checksum.
+  // of the file, and is needed for BlockHeader::same_sectors. Adds each sector's checksum to `sums`, if not null.
   BlockHeader Finish(uint64_t nonce, uint64_t durable_through, uint32_t previous_crc, const PriorContent& prior,
                      SectorSums* sums);
 

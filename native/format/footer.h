@@ -58,7 +58,8 @@ struct SegmentProgress {
 // Decodes a footer from disk. Checks every length, and never reports a batch that lies outside the segment.
 class FooterReader {
  public:
-  // Batches must lie between the offsets `begin` and `end`. `first_ordinal` is the number of the first record.
+  // Every batch in the footer must lie between the segment offsets `begin` and `end`. `first_ordinal` is the ordinal of
+  // the segment's first record.
   FooterReader(uint32_t begin, uint32_t end, uint64_t first_ordinal)
       : begin_(begin), end_(end), next_ordinal_(first_ordinal) {}
   // Decodes the payload of one footer record, and calls `visit` for each entry. A large footer consists of several

@@ -9,20 +9,22 @@
 namespace scriptorium {
 namespace {
 
-// These spellings are part of the format on disk.
+// A free segment's file is named "spare-<number>.seg". This name is part of the disk format and must not change.
 constexpr char kFreeSegmentPrefix[] = "spare-";
 constexpr char kFreeSegmentSuffix[] = ".seg";
 constexpr size_t kReadChunkBytes = 256 << 10;
 
-// Fills `table` from the sector checksums that were stored when the file was last a full segment (sector_sums.h).
-// Returns false if they are missing or unusable. `next` is the header that the file is about to get.
+// Fills `table` with a checksum for each sector of the file, by loading the checksums that the journal stored in the
+// file during its previous use as a segment (sector_sums.h). Returns false if the stored checksums are missing or
+// unusable. `next` is the header that the file is about to get.
 bool FillFromSums(File& file, uint64_t free_segment, const SegmentHeader& next, uint8_t* table) {
   Identity identity;
   identity.cluster_id = next.cluster_id;
   identity.storage_uuid = next.storage_uuid;
   Result<ReadSegmentHeader> former = LoadSegmentHeader(file, free_segment, identity);
   if (!former.ok() || former.value().header.segment_bytes != next.segment_bytes) return false;
-  // The stored checksums are valid only from the old segment's first block on. The new blocks must not begin earlier.
+  // The stored checksums cover only the sectors from the old segment's first block on. They are insufficient if the new
+  // segment's blocks begin at a lower offset.
   if (former.value().header.blocks_begin() > next.blocks_begin()) return false;
   Result<bool> loaded = LoadSectorSums(file, former.value().header, table);
   return loaded.ok() && loaded.value();
@@ -50,7 +52,7 @@ Status Recycle(File& file, uint64_t free_segment, SegmentHeader* header, PriorCo
   if (Status status = NoteContent(file, free_segment, *header, abandon, table->data()); !status.ok()) return status;
   header->used_before = true;
   header->prior_crc = Crc32c(table->data(), table_bytes);
-  // The front has two copies of the header, the checksums and padding.
+  // The file begins with two copies of the header, followed by the table of checksums and by padding.
   AlignedBuffer front(header->blocks_begin(), kMaxAlignment);
   EncodeSegmentHeader(*header, front.data());
   EncodeSegmentHeader(*header, front.data() + kSegmentHeaderBytes);
@@ -60,8 +62,8 @@ Status Recycle(File& file, uint64_t free_segment, SegmentHeader* header, PriorCo
   return status.ok() ? file.Sync() : status;
 }
 
-// Prepares a file that has never been a segment. If the file system reports the rest of the file as a hole, which
-// reads as zeros, only the headers are written. Otherwise the whole file is filled with zeros.
+// Prepares a file that has never been a segment. Everything after the headers must read as zeros. If the file system
+// reports that range as a hole, which reads as zeros, only the headers are written. Otherwise zeros are written too.
 Status UseNew(File& file, const SegmentHeader& header, const std::atomic<bool>* abandon) {
   const uint64_t front = RoundUp(2 * kSegmentHeaderBytes, header.alignment);
   const Hole hole = file.NextHole(front);

@@ -17,7 +17,7 @@
 
 namespace scriptorium {
 
-// A former segment keeps its number as a free segment. Newly allocated free segments are numbered from here on.
+// A former segment keeps its number when it becomes free. Newly allocated free segments get numbers from this value up.
 inline constexpr uint64_t kFirstNewFreeSegment = uint64_t{1} << 63;
 
 std::string FreeSegmentName(uint64_t number);

@@ -30,7 +30,7 @@ std::string ToHex(const Id128& id) {
 Status CheckFormatVersion(uint32_t version, const std::string& path) {
   if (version == kFormatVersion) return Status();
   return Status(Code::kUnsupportedFormat,
-                path + ": written in format " + std::to_string(version) + ", which this build does not read");
+                path + ": written in format " + std::to_string(version) + ", which this build cannot read");
 }
 
 std::array<uint8_t, kIdentityBytes> EncodeIdentity(const Identity& identity) {
@@ -79,7 +79,7 @@ Result<LoadedIdentity> ReadIdentity(FileSystem& files, const std::string& path) 
   if (!read.ok()) return read.status();
   Result<Identity> identity = DecodeIdentity({bytes.data(), read.value()}, path);
   if (identity.ok()) return LoadedIdentity{identity.value(), false};
-  // The file is damaged. Flip each bit in turn, and accept the result if its checksum is then right.
+  // If the file is corrupt, try to repair a single flipped bit: flip each bit in turn until the checksum matches.
   for (size_t bit = 0; identity.status().code() == Code::kCorrupt && bit < 8 * read.value(); ++bit) {
     const auto flip = [&] { bytes[bit / 8] ^= static_cast<uint8_t>(1 << bit % 8); };
     flip();

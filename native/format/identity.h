@@ -1,8 +1,8 @@
 // The file IDENTITY says which cluster and which scribe own a journal directory. It also holds the storage uuid, a
 // random id of the directory itself. A scribe with a new disk has forgotten its votes, so the cluster must treat it as
-// a new member even if it keeps its name (R26). The storage uuid makes that visible.
+// a new member even if it keeps its name (R26). The cluster recognizes a new disk by its new storage uuid.
 //
-// Each segment header repeats the cluster id and the storage uuid, so that a segment from elsewhere is detected.
+// Each segment header repeats the cluster id and the storage uuid, so that a segment of another journal is detected.
 #ifndef SCRIPTORIUM_IDENTITY_H_
 #define SCRIPTORIUM_IDENTITY_H_
 
@@ -18,8 +18,8 @@ namespace scriptorium {
 
 inline constexpr uint32_t kFormatVersion = 2;
 // The version in the identity of a DurableLog's directory. Such a directory may use three newer features: value
-// records, truncations inside a batch, and small segments. The higher version makes older builds refuse the directory.
-// They would otherwise mistake these features for damage, and offer a repair that removes data.
+// records, truncations inside a batch, and small segments. Older builds would mistake these features for damage, and
+// offer a repair that removes data. The higher version makes those builds refuse the directory instead.
 inline constexpr uint32_t kExtendedFormatVersion = 3;
 inline constexpr size_t kIdentityBytes = 128;
 inline constexpr size_t kMaxScribeIdBytes = 64;

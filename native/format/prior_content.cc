@@ -1,4 +1,4 @@
-// Compares sectors with what a segment file held before the segment was made (prior_content.h).
+// Recognizes unwritten sectors by comparing them with what the file held before it became a segment (prior_content.h).
 #include "format/prior_content.h"
 
 #include <vector>

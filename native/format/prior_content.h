@@ -1,8 +1,9 @@
-// Recovery must tell a write that a crash interrupted from a block that was damaged later (recovery/recovery.h). An
-// interrupted write leaves some 512-byte sectors with the content that they had before the segment was made.
+// Journal recovery (recovery/recovery.h) must distinguish a block whose write was interrupted by a crash from a block
+// that was damaged later. An interrupted write leaves some 512-byte sectors with their prior content: the bytes that
+// the file held before it became a segment.
 //
-// PriorContent recognizes that content. In a new file it is zeros. In a reused file it is old data, and the segment
-// stores a table with the checksum of each old sector.
+// PriorContent recognizes such sectors. The prior content of a new file is all zeros. The prior content of a reused
+// file is old data, so the segment stores a table with the checksum of each old sector.
 #ifndef SCRIPTORIUM_PRIOR_CONTENT_H_
 #define SCRIPTORIUM_PRIOR_CONTENT_H_
 
@@ -29,7 +30,7 @@ class PriorContent {
   bool Unwritten(const uint8_t* sector, uint32_t offset) const;
   // Returns how many sectors of `bytes`, which belong at `offset` in the file, equal the prior content.
   uint32_t CountUnwritten(std::span<const uint8_t> bytes, uint32_t offset) const;
-  // The same count for sectors whose checksums are already known. Requires in_table().
+  // Like the overload above, but takes the checksums of the sectors instead of their bytes. Requires in_table().
   uint32_t CountUnwritten(std::span<const uint32_t> crcs, uint32_t offset) const;
   // Returns true for a reused file, and false for a new file.
   bool in_table() const { return table_ != nullptr; }

@@ -35,7 +35,8 @@ Result<bool> LoadSectorSums(File& file, const SegmentHeader& header, uint8_t* ta
   AlignedBuffer behind(behind_bytes, kMaxAlignment);
   if (Status status = ReadFully(file, behind.data(), behind_bytes, trailer.footer_end); !status.ok()) return status;
   if (Crc32c(behind.data(), sums_bytes) != trailer.sums_crc) return false;
-  // The stored checksums end with the footer. Compute the others from the rest of the file, which was just read.
+  // The stored checksums cover the segment only up to the end of the footer. Compute the checksums of the remaining
+  // sectors from `behind` and `last`, which were just read.
   std::memcpy(table, behind.data(), sums_bytes);
   NotePriorContent({behind.data(), behind_bytes}, trailer.footer_end, table);
   NotePriorContent({last.data(), last_bytes}, end, table);

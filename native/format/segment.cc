@@ -9,7 +9,7 @@
 namespace scriptorium {
 namespace {
 
-constexpr uint64_t kSegmentMagic = 0x544e454d47455353;  // Marks a segment file with the text "SSEGMENT".
+constexpr uint64_t kSegmentMagic = 0x544e454d47455353;  // The first bytes of a segment file: "SSEGMENT" in ASCII.
 constexpr char kSegmentPrefix[] = "segment-";
 constexpr char kSegmentSuffix[] = ".log";
 constexpr size_t kNumberDigits = 16;
@@ -103,7 +103,8 @@ void EncodeSegmentHeader(const SegmentHeader& header, uint8_t* to) {
 }
 
 Result<ReadSegmentHeader> LoadSegmentHeader(File& file, uint64_t number, const Identity& identity) {
-  // Read more than the two headers, so that the length is a multiple of any device's block size.
+  // The file begins with two copies of the header. Read more than these, because the length of a direct read must be a
+  // multiple of the device's block size.
   AlignedBuffer bytes(kMaxAlignment, kMaxAlignment);
   if (Status status = ReadFully(file, bytes.data(), bytes.size(), 0); !status.ok()) return status;
   ReadSegmentHeader result;
@@ -117,15 +118,15 @@ Result<ReadSegmentHeader> LoadSegmentHeader(File& file, uint64_t number, const I
   const SegmentHeader& header = result.header;
   if (header.cluster_id != identity.cluster_id) {
     return Status(Code::kWrongIdentity, file.path() + ": belongs to cluster " + ToHex(header.cluster_id) +
-                                            ", the directory to cluster " + ToHex(identity.cluster_id));
+                                            ", but the directory belongs to cluster " + ToHex(identity.cluster_id));
   }
   if (header.storage_uuid != identity.storage_uuid) {
-    return Status(Code::kWrongIdentity, file.path() + ": belongs to storage " + ToHex(header.storage_uuid) +
-                                            ", the directory to storage " + ToHex(identity.storage_uuid));
+    return Status(Code::kWrongIdentity, file.path() + ": has the storage uuid " + ToHex(header.storage_uuid) +
+                                            ", but the directory has " + ToHex(identity.storage_uuid));
   }
   if (header.number != number) {
     return Status::At(Code::kCorrupt, file.path(), 48,
-                      "is segment " + std::to_string(header.number) + " by its header");
+                      "the header names segment " + std::to_string(header.number) + ", unlike the file name");
   }
   return result;
 }
@@ -133,7 +134,8 @@ Result<ReadSegmentHeader> LoadSegmentHeader(File& file, uint64_t number, const I
 Result<PriorContent> LoadPriorContent(File& file, const SegmentHeader& header) {
   if (!header.used_before) return PriorContent();
   const uint64_t table_bytes = PriorTableBytes(header.segment_bytes);
-  // Read from offset 0, although the needed data comes later: direct I/O must start at a multiple of the block size.
+  // The table follows the two headers. Read from offset 0, because direct I/O must start at a multiple of the device's
+  // block size.
   AlignedBuffer bytes(2 * kSegmentHeaderBytes + table_bytes, kMaxAlignment);
   const uint64_t count = std::min<uint64_t>(bytes.size(), header.segment_bytes);
   if (Status status = ReadFully(file, bytes.data(), count, 0); !status.ok()) return status;
@@ -175,13 +177,13 @@ Status PrepareSegment(FileSystem& files, const std::string& directory, const Seg
   const std::string temporary = JoinPath(directory, kPrepareName);
   Result<std::unique_ptr<File>> file = EnsureSpace(files, temporary, header.segment_bytes, direct);
   if (!file.ok()) return file.status();
-  // Write zeros to the whole file. No append is waiting yet, so this delays none. The first appends then overwrite
-  // existing data, which spares the file system a second flush for its own metadata.
+  // Fill the whole file with zeros now, while no append is waiting for it. Appends then overwrite existing data, so the
+  // file system does not need a second flush for its own metadata.
   Status status = FillSegment(*file.value(), header, header.segment_bytes, nullptr);
   if (status.ok()) status = files.Rename(temporary, JoinPath(directory, SegmentName(header.number)));
   if (status.ok()) status = files.SyncDirectory(directory);
-  // If space or another resource ran out, free the unfinished file. If the rename has already happened, there is no
-  // such file, and the next attempt replaces the segment.
+  // If disk space or another resource ran out, remove the temporary file to free its space. If the rename has already
+  // happened, the segment file stays, and the next attempt replaces it.
   if (status.is_short()) (void)files.Remove(temporary);
   return status;
 }

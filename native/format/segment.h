@@ -4,8 +4,9 @@
 //   - the blocks, which hold the journal's records (block.h);
 //   - a trailer, which is written when the segment is full (trailer.h).
 //
-// The whole content of the file is durable before the first block is written: zeros in a new file, old data in a reused
-// one. The zeros may be allocated space that was never written (write/zero_filler.h).
+// Before the first block is written, the whole file has a known, durable content: zeros in a new file, and the old data
+// in a reused file. Recovery recognizes unwritten sectors by this content. The zeros need not have been written,
+// because space that is only allocated also reads as zeros (write/zero_filler.h).
 #ifndef SCRIPTORIUM_SEGMENT_H_
 #define SCRIPTORIUM_SEGMENT_H_
 
@@ -49,7 +50,7 @@ struct SegmentHeader {
   uint64_t created_millis = 0;
   bool used_before = false;  // True if the file was reused, so it may still contain data of an older segment.
   uint32_t prior_crc = 0;    // Checksum of the table of prior content, which only a reused file has.
-  uint64_t grown_bytes = 0;  // If this is one of a log's first, small segments, the size of a full one. Otherwise 0.
+  uint64_t grown_bytes = 0;  // In a log's first, small segments: the size of a full-sized segment. Otherwise 0.
 
   bool is_small() const { return grown_bytes != 0; }
   uint64_t full_bytes() const { return is_small() ? grown_bytes : segment_bytes; }
@@ -69,8 +70,8 @@ std::optional<uint64_t> ParseNumberedName(const std::string& name, const std::st
                                           const std::string& suffix);
 std::string SegmentName(uint64_t number);
 // Returns the name "kept-N.log". To keep segment N for its out-of-line values, the journal's owner creates an empty
-// file with this name (src/storage/blobs/kept-segments.ts). When the journal no longer needs the segment, it then
-// renames the segment to this name instead of reusing or deleting it.
+// file with this name (src/storage/blobs/kept-segments.ts). If that file exists when the journal no longer needs the
+// segment, the journal renames the segment to this name instead of reusing or deleting it.
 std::string KeptSegmentName(uint64_t number);
 std::optional<uint64_t> ParseSegmentName(const std::string& name);
 // Returns the numbers of the segments among these file names, in ascending order.

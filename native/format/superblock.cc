@@ -16,7 +16,7 @@ constexpr uint32_t kSuperblockVersion = 1;
 constexpr size_t kIdentityOffset = 32;
 constexpr size_t kChecksumOffset = kSuperblockSlotBytes - 4;
 
-// The state of the superblock's two slots, which are written in turn.
+// The state of the file's two slots. Writes alternate between the slots, so a torn write leaves the other slot valid.
 struct Slots {
   std::optional<Superblock> last;  // The content of the newest valid slot, or nothing if neither slot is valid.
   size_t next = 0;                 // The slot that the next write must overwrite.

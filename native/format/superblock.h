@@ -25,11 +25,11 @@ struct Superblock {
   uint64_t write_count = 0;  // Counts the writes to the file; the slot with the higher number is newer.
 };
 
-// Returns the newest valid slot, or nothing if the file is missing or invalid. Fails only if the process is short of a
-// resource, such as file descriptors, because nothing is then known about the file.
+// Returns the newest valid slot, or nothing if the file is missing or invalid. Returns an error only if the process has
+// run out of a resource, such as file descriptors, because the file may then well exist and be valid.
 Result<std::optional<Superblock>> ReadSuperblock(FileSystem& files, const std::string& directory);
-// Durably records that all blocks up to `sequence` are durable. That must already be true, or recovery could report
-// these blocks as lost after a crash.
+// Durably records that all blocks up to `sequence` are durable. Call it only after those blocks are durable. Otherwise
+// recovery could report them as lost after a crash.
 Status WriteSuperblock(FileSystem& files, const std::string& directory, const Identity& identity, uint64_t sequence);
 
 void EncodeSuperblock(const Superblock& superblock, uint8_t* to);

@@ -1,6 +1,6 @@
-// The trailer is the last 4096 bytes of a full segment. It says where the segment's footer is, which lists all records
-// (footer.h), and which blocks and records the segment holds. With both, recovery need not read the segment's blocks.
-// The trailer is written after the footer is durable. If it is missing or invalid, recovery reads the blocks instead.
+// The trailer is the last 4096 bytes of a full segment. It says which blocks and records the segment holds, and where
+// the segment's footer is (footer.h). With the trailer and the footer, recovery need not read the segment's blocks.
+// The trailer is written after the footer is durable. If the trailer is missing or invalid, recovery reads the blocks.
 #ifndef SCRIPTORIUM_TRAILER_H_
 #define SCRIPTORIUM_TRAILER_H_
 
@@ -27,11 +27,11 @@ struct Trailer {
 
 // Encodes the trailer. `to` must have room for 4096 bytes.
 void EncodeTrailer(const Trailer& trailer, uint8_t* to);
-// Decodes a trailer. Returns false if it is invalid or is left from an earlier use of the segment file.
+// Decodes a trailer. Returns false if the trailer is invalid, or is left over from an earlier use of the segment file.
 bool DecodeTrailer(const uint8_t* at, const SegmentHeader& header, Trailer* trailer);
 
-// Returns true if the trailer can be written safely to a disk that writes in units of `alignment` bytes. If these units
-// are larger than the segment was laid out for, the write could overwrite the end of the last block.
+// Returns true if the trailer can be written safely to a disk that writes in units of `alignment` bytes. The segment
+// may have been created for smaller units. Writing the trailer could then overwrite the end of the last block.
 bool CanWriteTrailer(const SegmentHeader& header, uint32_t alignment);
 // Writes the trailer and syncs the file. Requires CanWriteTrailer().
 Status WriteTrailer(File& file, const SegmentHeader& header, const Trailer& trailer);

@@ -1,5 +1,5 @@
-// Fuzzes the decoder of batches, which receives its bytes from the leader. If the first byte of the input is odd, the
-// remaining bytes get correct checksums first, so that the checks after the checksums are reached.
+// Fuzzes the decoder of batches, which receives its bytes from the leader. Random input almost never has valid
+// checksums. So if the first byte is odd, the checksums are corrected, and the fuzzer reaches the checks behind them.
 #include "format/batch.h"
 #include "fuzz/fuzz.h"
 

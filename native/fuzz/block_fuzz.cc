@@ -1,5 +1,5 @@
-// Fuzzes the decoder of blocks, and replays the block's records into a log index as recovery does. If the first byte of
-// the input is odd, the block header gets a correct checksum first, so that the checks after the checksum are reached.
+// Fuzzes the decoder of journal blocks, and replays the block's records into a log index as recovery does. If the first
+// byte of the input is odd, the header's checksum is corrected first, so that the input reaches the later checks too.
 #include "format/block.h"
 #include "fuzz/fuzz.h"
 #include "index/log_index.h"

@@ -2,7 +2,7 @@
 // with arbitrary bytes. The code under test must not crash, hang or access memory out of bounds. A target also checks,
 // with REQUIRE, the properties of the result that real callers rely on.
 //
-// run.sh builds and runs the targets. The folder corpus/ holds their first inputs, which make_seeds.cc generates.
+// run.sh builds and runs the targets. The folder corpus/ holds their seed inputs, which make_seeds.cc generates.
 #ifndef SCRIPTORIUM_FUZZ_FUZZ_H_
 #define SCRIPTORIUM_FUZZ_FUZZ_H_
 

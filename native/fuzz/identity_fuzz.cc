@@ -1,5 +1,6 @@
-// Fuzzes the decoders of the file IDENTITY and of the superblock. An input that is too long for an identity is treated
-// as a slot of the superblock. If the first byte of the input is odd, the remaining bytes get a correct checksum first.
+// Fuzzes the decoders of the file IDENTITY and of the superblock. An input that is too long for an identity is decoded
+// as a superblock. If the first byte of the input is odd, the remaining bytes are given a correct checksum, so that the
+// fuzzer gets past the checksum test.
 #include "format/superblock.h"
 #include "fuzz/fuzz.h"
 

@@ -1,8 +1,8 @@
 // Fuzzes what a scribe does with bytes from the network. The bytes are split into WebSocket messages, and each message
 // is offered to the fast path, which stores the leader's appends without involving the core (link/fast_path.h).
 //
-// The first byte of the input selects the setup. Bit 0 says that frames are masked. Bit 1 gives the messages correct
-// checksums. The other bits set the size of the pieces in which the bytes arrive.
+// The first byte of the input selects the setup. If bit 0 is set, frames are masked. If bit 1 is set, the messages get
+// correct checksums. The other bits give the size of the pieces in which the bytes arrive.
 #include <tuple>
 
 #include "format/batch.h"

@@ -1,7 +1,8 @@
 // Fuzzes recovery. The input is a list of changes to a healthy journal directory of several segments. A change
 // overwrites, zeroes or copies a range of a file, truncates the file, or gives a block correct checksums again.
 //
-// Inspecting the changed directory must not modify it, and must agree with opening it about whether it is usable.
+// InspectDirectory() must not modify the changed directory, and must agree with Journal::Open() on whether the
+// directory is usable.
 #include "fuzz/fuzz.h"
 #include "test/support/fixture.h"
 #include "tools/inspect.h"
@@ -85,8 +86,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (!journal.ok()) {
     REQUIRE(!inspection.verdict.ok());
   } else {
-    // Inspection reads every block, but opening reads only the footer of a full segment. So inspection may find damage
-    // that opening does not.
+    // InspectDirectory() reads every block, but Open() reads only the footer of a full segment. So the inspection may
+    // find damage that Open() misses.
     REQUIRE(inspection.verdict.ok() || journal.value()->report().footers > 0);
     (void)Describe(*journal.value());
   }

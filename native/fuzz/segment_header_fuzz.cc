@@ -1,5 +1,5 @@
-// Fuzzes the decoder of the two header copies at the start of a segment file. In the first byte of the input, bit 0
-// gives the first copy a correct checksum, and bit 1 does the same for the second copy.
+// Fuzzes the decoder of the two header copies at the start of a segment file. Random bytes almost never have a valid
+// checksum, so the first byte of the input can request one: bit 0 for the first copy, and bit 1 for the second.
 #include "format/segment.h"
 #include "fuzz/fuzz.h"
 #include "testing/file_fault.h"

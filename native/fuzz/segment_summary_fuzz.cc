@@ -1,5 +1,5 @@
 // Fuzzes the decoders of the three structures that summarize a segment: footer, base records and trailer. The first
-// byte of the input selects the decoder, and whether a trailer gets a correct checksum first.
+// byte of the input selects the decoder. For a trailer, it also decides whether the checksum is corrected first.
 #include "format/base_record.h"
 #include "format/footer.h"
 #include "format/trailer.h"
@@ -49,7 +49,8 @@ void TryTrailer(std::vector<uint8_t> bytes, bool fix_checksums) {
   SegmentHeader header;
   header.segment_bytes = kEnd;
   header.alignment = 4096;
-  // Give the segment the trailer's own number and nonce. Otherwise almost every input would fail that comparison.
+  // The decoder checks that trailer and segment header have the same number and nonce. Copy both from the trailer, or
+  // almost every input would fail that check.
   header.number = Load<uint64_t>(&bytes[16]);
   header.nonce = Load<uint64_t>(&bytes[24]);
   Trailer trailer;

@@ -1,4 +1,5 @@
-// Implements the journal's in-memory index (log_index.h), and the replay of records into it during recovery.
+// Implements the journal's in-memory index (log_index.h), and the replay of records into it during recovery. A "hole"
+// is a range of entries that must exist, but whose batches have not been found on disk.
 #include "index/log_index.h"
 
 #include <algorithm>
@@ -20,12 +21,12 @@ BatchEntry EntryOf(const BatchHeader& batch, Position at) {
 
 Status Sublog::CheckAppend(const BatchHeader& batch) const {
   if (batch.first_index != tail_.index + 1) {
-    return Status(Code::kBadOption,
-                  "a batch at index " + Number(batch.first_index) + " does not follow the tail " + Number(tail_.index));
+    return Status(Code::kBadOption, "a batch at index " + Number(batch.first_index) +
+                                        " must directly follow the last index, " + Number(tail_.index));
   }
   if (batch.term < tail_.term) {
     return Status(Code::kBadOption,
-                  "a batch of term " + Number(batch.term) + " does not follow a tail of term " + Number(tail_.term));
+                  "a batch of term " + Number(batch.term) + " cannot follow an entry of term " + Number(tail_.term));
   }
   return Status();
 }
@@ -41,10 +42,10 @@ void Sublog::ApplyAppend(const BatchHeader& batch, Position at) {
 }
 
 Status Sublog::CheckHardState(const HardState& state) const {
-  if (state.term > kMaxInteger) return Status(Code::kBadOption, "term beyond 2^53");
+  if (state.term > kMaxInteger) return Status(Code::kBadOption, "the term must be below 2^53");
   if (state.term < hard_state_.term) {
     return Status(Code::kBadOption,
-                  "the term would go back from " + Number(hard_state_.term) + " to " + Number(state.term));
+                  "the term cannot decrease from " + Number(hard_state_.term) + " to " + Number(state.term));
   }
   const bool changes_vote = hard_state_.voted_for != Id128{} && state.voted_for != hard_state_.voted_for;
   if (state.term == hard_state_.term && changes_vote) {
@@ -59,7 +60,7 @@ Status Sublog::CheckTruncateAnywhere(uint64_t from) const {
                   "cannot cut from index " + Number(from) + ": the log starts after index " + Number(log_start_.index));
   }
   if (from <= tail_.index + 1) return Status();
-  return Status(Code::kBadOption, "cannot cut from index " + Number(from) + ": the tail is " + Number(tail_.index));
+  return Status(Code::kBadOption, "cannot cut from index " + Number(from) + ": the log ends at " + Number(tail_.index));
 }
 
 Status Sublog::CheckTruncateSuffix(uint64_t from) const {
@@ -86,7 +87,7 @@ void Sublog::ApplyTruncateSuffix(uint64_t from) {
 
 Status Sublog::CheckTruncatePrefix(IndexTerm start) const {
   if (start.index > kMaxInteger || start.term > kMaxInteger)
-    return Status(Code::kBadOption, "index or term beyond 2^53");
+    return Status(Code::kBadOption, "the index and the term must be below 2^53");
   if (start.index < log_start_.index) {
     return Status(Code::kRangeGone, "cannot move the start of the log back to index " + Number(start.index) +
                                         ": it starts after index " + Number(log_start_.index));
@@ -97,8 +98,8 @@ Status Sublog::CheckTruncatePrefix(IndexTerm start) const {
                                         ", not " + Number(start.term));
   }
   if (!known && start.term < tail_.term) {
-    return Status(Code::kBadOption,
-                  "a start of term " + Number(start.term) + " lies beyond a tail of term " + Number(tail_.term));
+    return Status(Code::kBadOption, "the log's new start has term " + Number(start.term) +
+                                        ", which is below the last entry's term " + Number(tail_.term));
   }
   return Status();
 }
@@ -124,7 +125,7 @@ void Sublog::ApplyTruncatePrefix(IndexTerm start) {
   damaged_.erase(damaged_.begin(), damaged_.lower_bound(batches_.front().first_index));
   while (term_runs_.size() > 1 && term_runs_[1].first_index <= start.index + 1) term_runs_.pop_front();
   term_runs_.front().first_index = std::max(term_runs_.front().first_index, start.index + 1);
-  // A hole has no stored batch that must stay whole. Shrink it, so that it covers no dropped entries.
+  // A stored batch must stay whole, but a hole can shrink. Make the hole begin at the first entry that is kept.
   if (batches_.front().hole()) batches_.front().first_index = start.index + 1;
   while (!configurations_.empty() && configurations_.front() <= start.index) configurations_.pop_front();
 }
@@ -186,7 +187,7 @@ Status Sublog::CheckRepair(const BatchHeader& batch) const {
   if (!Unreadable(at)) return Status(Code::kBadOption, "index " + Number(batch.first_index) + " is not damaged");
   const auto known = damaged_.find(batch.first_index);
   if (known != damaged_.end() && known->second && *known->second != batch.content_crc) {
-    return Status(Code::kBadOption, "another batch than this one stood at index " + Number(batch.first_index));
+    return Status(Code::kBadOption, "the copy differs from the damaged batch at index " + Number(batch.first_index));
   }
   return Status();
 }
@@ -261,8 +262,8 @@ const Sublog& LogIndex::Find(uint64_t sublog) const {
 Result<Sublog*> LogIndex::Make(uint64_t sublog) {
   const auto found = locations_.find(sublog);
   if (found != locations_.end()) return found->second;
-  if (sublog > kMaxInteger) return Status(Code::kBadOption, "sublog beyond 2^53");
-  if (sublogs_.size() >= kMaxSublogs) return Status(Code::kBadOption, "more than 65536 sublogs in one directory");
+  if (sublog > kMaxInteger) return Status(Code::kBadOption, "the number of a sublog must be below 2^53");
+  if (sublogs_.size() >= kMaxSublogs) return Status(Code::kBadOption, "a directory can hold at most 65536 sublogs");
   Sublog* made = &sublogs_.emplace(sublog, Sublog(use_.get())).first->second;
   locations_.emplace(sublog, made);
   return made;
@@ -310,7 +311,7 @@ Status LogIndex::ReplayBase(uint64_t sublog, const SublogBase& base, bool adopt)
     ApplyValue(*log.value(), base.value);
     return Status();
   }
-  return Status(Code::kCorrupt, "the base of sublog " + Number(sublog) + " is not what the records before it come to");
+  return Status(Code::kCorrupt, "the base record of sublog " + Number(sublog) + " contradicts the records before it");
 }
 
 Status LogIndex::CheckValue(const Sublog& log, size_t bytes) const {
@@ -319,7 +320,7 @@ Status LogIndex::CheckValue(const Sublog& log, size_t bytes) const {
   }
   if (value_bytes_ - log.value_.size() + bytes <= kMaxAllValueBytes) return Status();
   return Status(Code::kTooLarge,
-                "the values of all logs would exceed " + Number(kMaxAllValueBytes) + " bytes; empty some");
+                "the values of all logs would exceed " + Number(kMaxAllValueBytes) + " bytes; clear some values");
 }
 
 void LogIndex::ApplyValue(Sublog& log, std::span<const uint8_t> value) {
@@ -397,7 +398,7 @@ Status LogIndex::ReplaySmall(RecordType type, uint64_t sublog, std::span<const u
       return Status();
     }
     default:
-      return Status(Code::kCorrupt, "a record of type " + Number(static_cast<uint64_t>(type)) + " stands out of place");
+      return Status(Code::kCorrupt, "unexpected record of type " + Number(static_cast<uint64_t>(type)));
   }
 }
 

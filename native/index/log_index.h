@@ -30,12 +30,12 @@
 
 namespace scriptorium {
 
-// Maximum number of sublogs in a journal. It bounds the state of all sublogs, which each segment file must store.
+// Maximum number of sublogs in a journal. There is a limit because each segment begins with the state of every sublog.
 inline constexpr size_t kMaxSublogs = 1 << 16;
-// Maximum size of the values of all sublogs together, for the same reason.
+// Maximum total size of all sublogs' values (see Sublog::value()). The values are part of that state.
 inline constexpr size_t kMaxAllValueBytes = 2 << 20;
 
-// The place of a batch on disk. The last index is not stored: the next batch's first index directly follows it.
+// The location of a batch on disk. The batch's last index is not stored: it is the next batch's first index minus 1.
 struct BatchEntry {
   uint64_t first_index;
   uint32_t segment;      // Segment number; 0 while recovery has not found the batch in any segment.
@@ -62,7 +62,7 @@ class Sublog {
 
   Status CheckAppend(const BatchHeader& batch) const;
   void ApplyAppend(const BatchHeader& batch, Position at);
-  // Refuses a state with a lower term than the stored one, or with another vote in the same term (R1).
+  // Refuses a state whose term is lower than the stored term, or that changes the vote within a term (R1).
   Status CheckHardState(const HardState& state) const;
   void ApplyHardState(const HardState& state) {
     SCRIPTORIUM_ASSERT(state.term >= hard_state_.term, "the stored term never goes back");
@@ -78,12 +78,12 @@ class Sublog {
   // knows which of its entries still count.
   Status CheckTruncateAnywhere(uint64_t from) const;
   void ApplyTruncateSuffix(uint64_t from);
-  // Checks the removal of all entries up to and including `start`. If the log ends before `start`, it becomes empty and
-  // continues after `start` (R24). If `start` lies inside a batch, the whole batch stays on disk.
+  // Checks the removal of all entries up to and including `start`. If the log ends before `start`, the log becomes
+  // empty, and its next entry follows `start` (R24). If `start` lies inside a batch, the whole batch stays on disk.
   Status CheckTruncatePrefix(IndexTerm start) const;
   void ApplyTruncatePrefix(IndexTerm start);
 
-  // Checks a copy that compaction has made of a batch. It must match what the index knows about the original batch.
+  // Checks a batch that compaction has copied. The copy must match what the index knows about the original batch.
   Status CheckMove(const BatchHeader& batch) const;
   // Points the index to the copy of a batch at `at`. The copy replaces the original, or fills part of a hole.
   void ApplyMove(const BatchHeader& batch, Position at);
@@ -106,7 +106,8 @@ class Sublog {
   bool blank() const { return Base() == SublogBase(); }
   // Returns the state that each new segment stores for this sublog: everything but the batches.
   SublogBase Base() const;
-  // Sets the initial state of a sublog from `base`, which describes the log entries without their content.
+  // Sets the initial state of a sublog from `base`. A base does not say where the batches are stored, so all entries
+  // of the log start out as one hole.
   void Adopt(const SublogBase& base);
 
   // Stores a commit index that a leader sent, without checking it. Code that uses this index must check it (R17).
@@ -173,8 +174,8 @@ class LogIndex {
   Status Replay(const Record& record, Position block);
   // Like the above, for a record that is known only from the footer of `segment`.
   Status Replay(const FooterEntry& entry, uint32_t segment);
-  // Checks that a sublog's state equals `base`, the state saved at the start of a segment. With `adopt`, loads `base`
-  // instead. Recovery adopts the bases of the first segment that it reads, because the earlier records are gone.
+  // Checks that a sublog's state equals `base`, the state saved at the start of a segment. If `adopt` is true, sets the
+  // state from `base` instead. Recovery does so for the first segment that it reads, since earlier records are gone.
   Status ReplayBase(uint64_t sublog, const SublogBase& base, bool adopt);
   // Returns TOO_LARGE if a new value of `bytes` bytes for `log` would exceed the limit for one value or for all values.
   Status CheckValue(const Sublog& log, size_t bytes) const;
@@ -194,7 +195,7 @@ class LogIndex {
   std::unique_ptr<SegmentUse> use_ = std::make_unique<SegmentUse>();  // Must not move: each Sublog points to it.
   std::map<uint64_t, Sublog> sublogs_;
   size_t value_bytes_ = 0;
-  // A hash map, because every append looks up its sublog. The pointers stay valid, because sublogs are never removed.
+  // Points into `sublogs_`, to make the lookup on every append fast. Sublogs are never removed, so pointers stay valid.
   std::unordered_map<uint64_t, Sublog*> locations_;
 };
 

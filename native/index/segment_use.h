@@ -1,5 +1,5 @@
 // Counts, for each segment, the bytes of the batches that are still part of a log. These are the segment's live bytes.
-// All segments before the oldest segment with live bytes can be freed.
+// The journal uses the counts to free disk space: it can free all segments before the oldest one that has live bytes.
 #ifndef SCRIPTORIUM_SEGMENT_USE_H_
 #define SCRIPTORIUM_SEGMENT_USE_H_
 
@@ -16,7 +16,7 @@ class SegmentUse {
   void Keep(uint32_t segment, uint32_t bytes) {
     if (segment != 0) live_bytes_[segment] += bytes;
   }
-  // Subtracts a batch that was truncated or moved from the live bytes of its segment.
+  // Subtracts a batch from the live bytes of its segment, after the batch was truncated or moved to another segment.
   void Forget(uint32_t segment, uint32_t bytes) {
     if (segment == 0) return;
     const auto found = live_bytes_.find(segment);

@@ -1,4 +1,4 @@
-// Opens files with the help of a process-wide reserve of file descriptors (descriptor.h).
+// Implements descriptor.h: a reserve of file descriptors that lets a journal open files when the process has run out.
 #include "io/descriptor.h"
 
 #include <fcntl.h>
@@ -12,7 +12,7 @@
 namespace scriptorium {
 
 DescriptorReserve& DescriptorReserve::Instance() {
-  // Never destroy this object: files may still be closed while the process exits, and closing a file uses it.
+  // The reserve is never destroyed, because files may still be closed during exit, and closing a file uses the reserve.
   static auto* reserve = new DescriptorReserve();
   return *reserve;
 }

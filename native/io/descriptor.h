@@ -26,7 +26,7 @@ class DescriptorReserve {
   void RemoveUser();
   // Closes one reserved file descriptor, so that another file can be opened. Returns false if the reserve is empty.
   bool Spend();
-  // Closes a file. Adds its descriptor to the reserve for later files, unless the reserve is full.
+  // Closes a file. Unless the reserve is full, the descriptor's number stays occupied and joins the reserve.
   void Close(int number);
   // Fills the reserve again, as far as possible. Call this after a file was closed by other means than Close().
   void Refill();
@@ -39,7 +39,7 @@ class DescriptorReserve {
 
   std::mutex mutex_;
   int users_ = 0;
-  int source_ = -1;  // An eventfd. Its duplicates keep a few file descriptors in reserve for files to open later.
+  int source_ = -1;  // An eventfd. The reserved descriptors in `kept_` are duplicates of it.
   std::vector<int> kept_;
 };
 
@@ -68,7 +68,7 @@ class Descriptor {
 Descriptor OpenDescriptor(int directory, const std::string& path, int flags, mode_t mode = 0);
 
 // Returns the alignment in bytes that direct I/O needs for a file. Returns 0 if the file does not support direct I/O,
-// and nothing if the kernel does not report the alignment.
+// and std::nullopt if the kernel does not report the alignment.
 std::optional<uint32_t> DirectAlignment(int descriptor);
 
 }  // namespace scriptorium

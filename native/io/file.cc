@@ -9,7 +9,8 @@
 namespace scriptorium {
 namespace {
 
-// In glibc, strerror_r returns the text. In musl it returns a number, and the text is in the buffer.
+// These overloads return the error text for either variant of strerror_r. In glibc, strerror_r returns the text. In
+// musl it returns a number, and the text is in the buffer.
 [[maybe_unused]] const char* TextOf(const char* text, const char*) { return text; }
 [[maybe_unused]] const char* TextOf(int, const char* buffer) { return buffer; }
 

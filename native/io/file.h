@@ -39,8 +39,8 @@ class File {
   virtual Status Sync() = 0;
   // Reserves disk space for a new file, so that later writes can overwrite this space in place (in_place.h).
   virtual Status Allocate(uint64_t bytes) = 0;
-  // Prepares an old file of the given length to be overwritten without needing new disk space. If this fails, the
-  // caller must create a new file instead.
+  // Prepares an existing file, whose length is the argument, so that overwriting it needs no new disk space. If this
+  // fails, the caller must create a new file instead.
   virtual Status Reuse(uint64_t) { return Status(); }
   // Returns the first hole at or after the given offset. The result is an empty range if there is no hole, or if the
   // file system does not report holes.
@@ -90,8 +90,8 @@ class FileSystem {
   virtual Status Remove(const std::string& path) = 0;
   // Locks the file at `path` and its directory. If another process has the lock, returns LOCKED and names the process.
   virtual Result<std::unique_ptr<DirectoryLock>> Lock(const std::string& path) = 0;
-  // Returns a FileSystem whose paths inside the locked directory keep leading to that directory, even if it is moved
-  // or replaced. The result is valid for as long as the lock is held.
+  // Returns a FileSystem in which paths inside the locked directory keep referring to that directory, even if the
+  // directory is moved or replaced. The result is valid for as long as the lock is held.
   virtual FileSystem& Within(DirectoryLock&) { return *this; }
   // Returns true if a process may still write to the file. Even a dead process can have writes in flight
   // (recovery/late_writes.h).
@@ -103,7 +103,7 @@ class FileSystem {
   virtual uint64_t NowMillis() = 0;
 };
 
-// Implements FileSystem::Describe for Linux. Uses the file LOCK in `directory` for its tests, so that file must exist.
+// Implements FileSystem::Describe for Linux. Probes the volume through the file LOCK in `directory`, which must exist.
 Result<Volume> DescribeVolume(const std::string& directory);
 // Returns a queue whose Submit() blocks until the write is durable. `mode` must be kDataSync or kSync.
 std::unique_ptr<WriteQueue> BlockingWriteQueue(WriteMode mode);

@@ -121,7 +121,7 @@ class PosixFileSystemImplementation final : public FileSystem {
     Descriptor descriptor = OpenDescriptor(place.directory, place.name, flags, 0640);
     struct stat info {};
     if (descriptor.number() < 0) {
-      if (errno == ELOOP) return Status(Code::kCorrupt, path + ": is a symbolic link, not a file of the journal");
+      if (errno == ELOOP) return Status(Code::kCorrupt, path + ": a journal file must not be a symbolic link");
       const int error = errno;
       // errno does not reliably say that `path` is a directory or a device, so check the file type.
       const bool found = fstatat(place.directory, place.name.c_str(), &info, AT_SYMLINK_NOFOLLOW) == 0;
@@ -129,8 +129,9 @@ class PosixFileSystemImplementation final : public FileSystem {
     }
     if (fstat(descriptor.number(), &info) != 0) return FromErrno(errno, "stat", path);
     if (!S_ISREG(info.st_mode)) return NotAFile(path);
-    // Take a shared lock on each file that is opened for direct writes. The kernel keeps the lock until all writes have
-    // ended, even if this process is killed. BeingWritten() in the next process tests for this lock.
+    // A write can still be in flight after this process has been killed. So take a shared lock on each file that is
+    // opened for direct writes. The kernel keeps the lock until all writes have finished, and the next process that
+    // opens the journal tests for the lock with BeingWritten().
     while (direct && mode != OpenMode::kRead && flock(descriptor.number(), LOCK_SH) != 0) {
       if (errno != EINTR) return FromErrno(errno, "lock", path);
     }
@@ -191,8 +192,8 @@ class PosixFileSystemImplementation final : public FileSystem {
   Result<std::unique_ptr<DirectoryLock>> Lock(const std::string& path) override { return LockPosixDirectory(path); }
   FileSystem& Within(DirectoryLock& lock) override { return static_cast<LockedDirectory&>(lock).files(); }
 
-  // Tests for the shared lock that Open() takes. If a shortage of descriptors or memory prevents opening the file, the
-  // answer is unknown and an error is returned. A file that cannot be opened for another reason counts as not written.
+  // Returns true if the shared lock that Open() takes is still held on the file. Returns an error if the file cannot be
+  // opened for lack of descriptors or memory, and false if it cannot be opened for any other reason.
   Result<bool> BeingWritten(const std::string& path) override {
     const Location place = Find(path);
     const Descriptor descriptor = OpenDescriptor(place.directory, place.name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK);

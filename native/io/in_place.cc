@@ -20,7 +20,8 @@
 namespace scriptorium {
 namespace {
 
-// How many kinds of block group to request from btrfs. A file system has only a few, such as data and metadata.
+// btrfs divides a disk into block groups, and reports one "space" for each kind of group, such as data or metadata.
+// This is the maximum number of spaces to request. A file system has only a few.
 constexpr uint64_t kMaxSpaces = 32;
 
 uint32_t FileSystemOf(int descriptor) {

@@ -6,7 +6,7 @@
 //     for a file, but only while the file is empty.
 //
 // Turning off copy-on-write also turns off the checksums of btrfs. If btrfs keeps several copies of the data, it needs
-// these checksums to find the valid copy after a power cut. So copy-on-write is left on in that case.
+// these checksums to find the valid copy after a power cut. So copy-on-write stays on for such a file system.
 #ifndef SCRIPTORIUM_IN_PLACE_H_
 #define SCRIPTORIUM_IN_PLACE_H_
 
@@ -19,7 +19,7 @@ void AskForWritesInPlace(int descriptor);
 
 // Makes sure, if possible, that overwriting the first `bytes` bytes of an existing file needs no new disk space.
 // Returns 0 or an errno. ENOSPC means that the disk is full. EOPNOTSUPP means that btrfs uses copy-on-write for this
-// file but would not have to for a new file, so the caller should replace the file.
+// file, although it could be turned off for a new file. The caller should then replace the file.
 int KeepInPlace(int descriptor, uint64_t bytes);
 
 }  // namespace scriptorium

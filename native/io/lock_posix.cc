@@ -65,7 +65,7 @@ class PosixLock final : public LockedDirectory {
     if (flock(file.number(), LOCK_EX | LOCK_NB) != 0) {
       return errno == EWOULDBLOCK ? LockedBy(FilePath(), OwnerIn(file)) : FromErrno(errno, "lock", FilePath());
     }
-    // The process id in the file LOCK only serves error messages of other processes, so a failed write is harmless.
+    // Other processes read this process id only for their error messages, so a failed write is harmless.
     const std::string owner = std::to_string(getpid()) + "\n";
     if (ftruncate(file.number(), 0) == 0 && pwrite(file.number(), owner.data(), owner.size(), 0) < 0) errno = 0;
     file_ = std::move(file);

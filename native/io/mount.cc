@@ -24,7 +24,7 @@ std::string_view Next(std::string_view* rest, char separator) {
 
 bool IsOctal(char digit) { return digit >= '0' && digit <= '7'; }
 
-// Replaces octal escapes, such as "\040" for a space. A backslash without a valid octal number stays.
+// Decodes octal escapes, such as "\040" for a space. A backslash that begins no valid escape is kept as it is.
 std::string Unescape(std::string_view text) {
   std::string plain;
   for (size_t at = 0; at < text.size(); ++at) {

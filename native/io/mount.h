@@ -15,7 +15,7 @@ struct Mount {
   uint64_t number = 0;  // The kernel's mount id.
   std::string device;   // Major and minor device number, such as "7:0".
   std::string type;     // File system type, such as "ext4" or "fuse.sshfs".
-  std::string source;   // Device, such as "/dev/sda1"; an arbitrary name for a file system without one, such as tmpfs.
+  std::string source;   // Device, such as "/dev/sda1". For a file system without a device, such as tmpfs, any name.
   // Comma-separated options of the whole file system, as opposed to those of one mount point. The kernel's escapes are
   // kept, such as \040 for a space.
   std::string options;

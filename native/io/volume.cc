@@ -1,8 +1,8 @@
 // Finds out what kind of file system and disk a directory is on, and fills in a Volume (file.h). The journal uses the
 // result to choose how it writes, and to refuse or warn about storage that loses synced data in a power cut.
 //
-// A running program cannot test what would survive a power cut. So this file goes by the type of the file system and by
-// its mount options, and relies on writes with the flag RWF_DSYNC only where they are known to be durable.
+// A running program cannot test what would survive a power cut, so this file judges by the type of the file system and
+// its mount options. It also reports whether a write with the flag RWF_DSYNC is known to be durable without an fsync.
 #include <fcntl.h>
 #include <linux/fiemap.h>
 #include <linux/fs.h>
@@ -65,10 +65,11 @@ std::string FileSystemOf(const std::string& path) {
 
 bool IsMemory(const std::string& file_system) { return file_system == "tmpfs" || file_system == "ramfs"; }
 
-// Returns the alignment that direct I/O needs in `directory`, like DirectAlignment() for the open file `tiny_file`.
+// Returns the alignment that direct I/O needs in `directory`, by calling DirectAlignment() on `tiny_file`, a small open
+// file in that directory.
 //
-// With the feature `inline_data`, ext4 stores a tiny file in its inode, and reports that this one file does not support
-// direct I/O. In that case the query is repeated on an empty, unnamed temporary file.
+// With the feature `inline_data`, ext4 stores a tiny file in its inode, and reports that this file does not support
+// direct I/O, although other files do. In that case the query is repeated on an empty, unnamed temporary file.
 std::optional<uint32_t> DirectAlignmentIn(const std::string& directory, int tiny_file) {
   const std::optional<uint32_t> alignment = DirectAlignment(tiny_file);
   int flags = 0;
@@ -109,7 +110,7 @@ std::string Unescaped(const std::string& path) {
 void DescribeOverlay(int descriptor, const std::optional<Mount>& mount, Volume* volume) {
   // The mount option "volatile" turns off syncs. Newer kernels show this option as "fsync=volatile".
   if (mount && (mount->Has("volatile") || mount->Has("fsync=volatile"))) {
-    MarkVolatile(volume, "the overlay is mounted volatile: it never syncs");
+    MarkVolatile(volume, "the overlay is mounted with the option `volatile`, so it never syncs");
     return;
   }
   volume->syncs_writes = LiesOnDevice(descriptor);
@@ -119,11 +120,11 @@ void DescribeOverlay(int descriptor, const std::optional<Mount>& mount, Volume* 
   const std::string under = upper.empty() ? "" : FileSystemOf(upper);
   const std::string named = upper.empty() ? "" : " (" + upper + ")";
   if (IsMemory(under)) {
-    MarkVolatile(volume, "the overlay lies on " + under + named + ", which is memory");
+    MarkVolatile(volume, "the overlay is backed by " + under + named + ", which keeps files only in memory");
   } else if (under.empty() || under == "overlay") {
     // The upper directory is not visible to this process, as is usual in a container. The file was not found on a block
     // device either, so assume that it is in memory.
-    MarkVolatile(volume, "the overlay lies on no disk, as far as can be seen from here" + named);
+    MarkVolatile(volume, "the overlay does not appear to be backed by a disk" + named);
   }
 }
 
@@ -136,11 +137,11 @@ std::string DeviceOf(const Mount& mount) {
   return std::to_string(major(info.st_rdev)) + ":" + std::to_string(minor(info.st_rdev));
 }
 
-// Returns a warning if a power cut may lose synced data on this mount, or else an empty string. It is only a warning,
-// because the setup may still be safe. For example, a disk cache with a battery needs no barriers.
+// Returns a warning if a power cut may lose synced data on this mount, or else an empty string. Such a mount is not
+// refused, because it may still be safe. For example, a disk with a battery-backed cache needs no write barriers.
 std::string WarnAbout(const Mount& mount) {
   if (mount.Has("nobarrier") || mount.Has("barrier=0") || mount.Has("fsync_mode=nobarrier")) {
-    return mount.type + " is mounted without barriers: a power cut loses what the disk has in its cache";
+    return mount.type + " is mounted without barriers, so a power cut loses the data in the disk's cache";
   }
   const std::string device = "/sys/dev/block/" + DeviceOf(mount);
   std::string backing;
@@ -150,7 +151,7 @@ std::string WarnAbout(const Mount& mount) {
   }
   std::error_code error;
   const std::string name = std::filesystem::read_symlink(device, error).filename();
-  if (name.starts_with("ram") || name.starts_with("zram")) return "the disk is memory (" + name + ")";
+  if (name.starts_with("ram") || name.starts_with("zram")) return "the device is a RAM disk (" + name + ")";
   return "";
 }
 
@@ -174,7 +175,7 @@ Result<Volume> DescribeVolume(const std::string& directory) {
   volume.file_system = FileSystemName(info.f_type);
   // Recent kernels accept O_DIRECT on memory file systems, but there is no disk behind them.
   if (IsMemory(volume.file_system)) {
-    MarkVolatile(&volume, volume.file_system + " is memory");
+    MarkVolatile(&volume, volume.file_system + " keeps files only in memory");
     return volume;
   }
   const std::string probe = directory + "/LOCK";
@@ -187,7 +188,8 @@ Result<Volume> DescribeVolume(const std::string& directory) {
     DescribeOverlay(plain.number(), mount, &volume);
     if (volume.forgets) return volume;
   } else {
-    // Only these file systems are known to sync a write that has the flag RWF_DSYNC. FUSE with io_uring does not.
+    // Only these file systems are known to sync a write that has the flag RWF_DSYNC. FUSE, for example, does not sync
+    // such a write if it is submitted through io_uring.
     volume.syncs_writes = volume.file_system == "ext4" || volume.file_system == "xfs" || volume.file_system == "btrfs";
   }
   const Descriptor direct = OpenDescriptor(AT_FDCWD, probe, flags | O_DIRECT);

@@ -16,7 +16,7 @@ class File;
 
 // How a block is made durable. The fastest mode depends on disk and kernel; modes listed first are preferred.
 enum class WriteMode : uint8_t {
-  kRing,      // io_uring with RWF_DSYNC: each write is durable by itself, and several can be in flight
+  kRing,      // io_uring with RWF_DSYNC: writes need no separate sync, and several can be in flight
   kDataSync,  // pwritev2 with RWF_DSYNC: one blocking call makes a write durable
   kSync,      // pwrite, then fdatasync: works everywhere
 };
@@ -45,13 +45,13 @@ struct Completion {
 class WriteQueue {
  public:
   virtual ~WriteQueue() = default;
-  // Starts a write. `tag` identifies the write in its completion, which also reports any error. `alignment` is the
-  // unit of offsets and lengths for this file. The caller must not have more writes in flight than the depth with which
-  // the queue was opened.
+  // Starts a write. `tag` identifies the write in its completion, which also reports any error. Offsets and lengths in
+  // this file are multiples of `alignment`. The caller must not have more writes in flight than the queue depth that
+  // was given when the queue was opened.
   virtual void Submit(File& file, const uint8_t* from, size_t bytes, uint64_t offset, size_t alignment,
                       uint64_t tag) = 0;
-  // Like Submit(), but may then sleep for up to `micros` microseconds, until any write completes. Doing both at once
-  // saves a system call.
+  // Like Submit(), but may then sleep for up to `micros` microseconds, until any write completes. Submitting and
+  // waiting together saves a system call.
   virtual void SubmitAndWait(File& file, const uint8_t* from, size_t bytes, uint64_t offset, size_t alignment,
                              uint64_t tag, uint32_t /* micros */) {
     Submit(file, from, bytes, offset, alignment, tag);

@@ -40,8 +40,8 @@ class Blocking final : public WriteQueue {
     return file.DataSync();
   }
 
-  // Writes with the flag RWF_DSYNC. A failed call is never retried, not even after EINTR. The call includes a sync, and
-  // after a failed sync the content of the disk is unknown (R30).
+  // Writes with the flag RWF_DSYNC. A failed call is never retried, not even after EINTR, because the call includes a
+  // sync, and after a failed sync the content of the disk is unknown (R30).
   static Status WriteDurably(File& file, const uint8_t* from, size_t bytes, uint64_t offset, size_t alignment) {
     for (size_t done = 0; done < bytes;) {
       iovec part{const_cast<uint8_t*>(from + done), bytes - done};

@@ -22,8 +22,8 @@ namespace {
 constexpr int kMaxRetries = 64;
 constexpr useconds_t kRetryPauseMicros = 5000;
 
-// IORING_FEAT_EXT_ARG, IORING_ENTER_EXT_ARG and struct io_uring_getevents_arg, which allow a wait with a timeout since
-// Linux 5.11. They are defined here because the installed kernel headers may be older.
+// IORING_FEAT_EXT_ARG, IORING_ENTER_EXT_ARG and struct io_uring_getevents_arg, which Linux 5.11 added to allow a wait
+// with a timeout. They are defined here because the installed kernel headers may be older.
 constexpr uint32_t kHasWaitArgument = 1U << 8;
 constexpr uint32_t kEnterWithWaitArgument = 1U << 3;
 struct WaitArgument {
@@ -38,8 +38,8 @@ bool HasFreeDescriptor() {
 }
 
 // Returns the error for a ring that could not be set up. Callers retry after RESOURCE_EXHAUSTED, so that code is used
-// only if the process is out of file descriptors. ENOMEM becomes a plain I/O error, because waiting may never help:
-// some kernels count a ring as locked memory, and other programs of the same user may hold the whole allowance.
+// only if the process is out of file descriptors. ENOMEM becomes a plain I/O error, because a retry may never succeed:
+// some kernels count a ring against the user's limit of locked memory, which other programs may have used up.
 Status SetupError(int error, const char* operation) {
   const Status status =
       FromErrno(error, operation, error == ENOMEM ? "io_uring (in locked memory, see `ulimit -l`)" : "io_uring");
@@ -118,7 +118,7 @@ class Ring final : public WriteQueue {
     size_t slot = 0;
     while (slot < slots_.size() && slots_[slot].file != nullptr) ++slot;
     if (slot == slots_.size()) {
-      settled_.push_back({tag, Status(Code::kIoError, "more writes in flight than the queue is deep")});
+      settled_.push_back({tag, Status(Code::kIoError, "the write queue is full: too many writes are in flight")});
       return;
     }
     slots_[slot] = {&file, from, bytes, offset, alignment, tag, 0};
@@ -138,7 +138,7 @@ class Ring final : public WriteQueue {
     }
   }
 
-  // The ring's descriptor is readable exactly while the ring holds completions, so nobody has to reset it.
+  // The ring's descriptor is readable exactly while the ring holds completions. Unlike an eventfd, it needs no reset.
   int event_descriptor() const override { return ring_; }
 
  private:
@@ -185,7 +185,7 @@ class Ring final : public WriteQueue {
       if (result == 1) return;
       if (result < 0 && errno != EINTR && errno != EAGAIN && errno != EBUSY && errno != ENOMEM) break;
       if (attempt >= kMaxRetries) break;
-      // The kernel had no memory for the request and took nothing. Try again after a pause.
+      // The kernel had no memory for the request and did not accept it. Try again after a pause.
       if (result < 0 && (errno == EAGAIN || errno == ENOMEM)) usleep(kRetryPauseMicros);
     }
     // The failed request stays in the ring, and the next submission would run it. So the ring is unusable.

@@ -38,7 +38,7 @@ Result<LoadedIdentity> LoadIdentity(FileSystem& files, const std::string& direct
   if (!has(kIdentityName) && has(kFormattingName)) {
     return Status(Code::kNotFormatted, directory + ": formatting was interrupted; format it again");
   }
-  Result<LoadedIdentity> identity = Status(Code::kNotFormatted, directory + ": not a journal, it has no file IDENTITY");
+  Result<LoadedIdentity> identity = Status(Code::kNotFormatted, directory + ": not a journal, it has no IDENTITY file");
   if (has(kIdentityName)) identity = ReadIdentity(files, JoinPath(directory, kIdentityName));
   if (identity.ok() || identity.status().is_short() || identity.status().code() == Code::kUnsupportedFormat)
     return identity;
@@ -47,7 +47,7 @@ Result<LoadedIdentity> LoadIdentity(FileSystem& files, const std::string& direct
   return superblock.value() ? Result<LoadedIdentity>({superblock.value()->identity, true}) : identity;
 }
 
-// Writes the file IDENTITY anew, and replaces the old file atomically.
+// Rewrites the file IDENTITY, replacing the old file atomically.
 Status RestoreIdentity(FileSystem& files, const std::string& directory, const Identity& identity) {
   const std::string temporary = JoinPath(directory, kPrepareName);
   Status status = WriteIdentity(files, temporary, identity);
@@ -63,7 +63,7 @@ Result<std::unique_ptr<Journal>> Journal::Open(FileSystem& outside, const OpenOp
   if (Status status = CheckIdentity(identity, options.expected, options.directory); !status.ok()) return status;
   Result<std::unique_ptr<DirectoryLock>> lock = outside.Lock(JoinPath(options.directory, kLockName));
   if (!lock.ok()) return lock.status();
-  // From here on, open files relative to the locked directory: its path may be renamed or replaced meanwhile.
+  // From here on, open files relative to the locked directory. Its path may later be renamed or point somewhere else.
   FileSystem& files = outside.Within(*lock.value());
   if (Status status = AwaitLateWrites(files, options.directory); !status.ok()) return status;
   Result<Volume> volume = ChooseVolume(files, options.directory, options.allow_buffered);
@@ -75,7 +75,7 @@ Result<std::unique_ptr<Journal>> Journal::Open(FileSystem& outside, const OpenOp
   if (!recovered.ok()) return recovered.status();
   const bool is_outdated = options.is_extended && !std::exchange(identity.is_extended, true);
   if (loaded.value().damaged || is_outdated) {
-    // Replace the identity file. If disk space or memory is lacking, the journal's next opening tries again.
+    // Replace the identity file. A lack of disk space or memory is not fatal here, because the next Open() tries again.
     Status status = RestoreIdentity(files, options.directory, identity);
     if (!status.ok() && !status.is_short()) return status;
   }
@@ -91,7 +91,8 @@ Result<std::unique_ptr<Journal>> Journal::Open(FileSystem& outside, const OpenOp
 }
 
 // Starts the background threads of a recovered journal. `segment` is the segment in which writing continues. If it is
-// missing, it is created now, so that a full disk is reported here and not at the first append.
+// missing, it is created now, so that a full disk is reported here and not at the first append. `is_small` is true if
+// `segment` is the journal's first segment, and is smaller than a full-sized segment.
 Status Journal::Begin(const OpenOptions& options, uint32_t segment, bool is_small) {
   if (Status status = SaveDurableSequence(commit_->last_data_sequence()); !status.ok()) return status;
   if (Status status = segments_->Start(); !status.ok()) return status;
@@ -99,9 +100,11 @@ Status Journal::Begin(const OpenOptions& options, uint32_t segment, bool is_smal
   if (options.scrub_bytes_per_second > 0) {
     if (Status status = scrubber_.Start(options.scrub_bytes_per_second); !status.ok()) return status;
   }
-  // Write a block now. Its header says that the recovered blocks are durable, so a later recovery cannot drop them.
-  // Also begin a small first segment now. Only a segment that has begun can be finished, and a first record that is too
-  // large for the small segment must be able to move on to the next segment.
+  // Write a block now, without waiting for the first append, in two cases:
+  // - The recovered blocks have no seal. The new block's header says that they are durable, so that a later recovery
+  //   cannot drop them as torn.
+  // - The first segment is small. If the first record is too large for it, the journal must finish that segment and
+  //   move on to the next one, and only a segment that has a block can be finished.
   if ((!NothingToSeal() || is_small) && segments_->Exists(segment)) {
     // BeginSegment() reads the index, which compaction and the scrubber already use on their threads.
     const std::lock_guard lock(mutex_);
@@ -110,9 +113,10 @@ Status Journal::Begin(const OpenOptions& options, uint32_t segment, bool is_smal
   if (driven_by_ == DrivenBy::kNobody) return Status();
   Status status = segments_->Ensure(segment);
   if (status.code() == Code::kNoSpace) {
-    return Status(Code::kNoSpace,
-                  options.directory + ": the last segment is full and there is no room for another one of " +
-                      std::to_string(segments_->SizeOf(segment)) + " bytes; free space (" + status.message() + ")");
+    return Status(Code::kNoSpace, options.directory +
+                                      ": the last segment is full and there is no room for another one of " +
+                                      std::to_string(segments_->SizeOf(segment)) + " bytes; free some disk space (" +
+                                      status.message() + ")");
   }
   if (status.ok() && commit_->NearEnd()) (void)segments_->Ensure(uint64_t{segment} + 1);
   return status;
@@ -134,7 +138,8 @@ Journal::Journal(FileSystem& files, const OpenOptions& options, Identity identit
       superblock_sequence_(recovered.superblock_sequence),
       segments_with_base_(recovered.based.begin(), recovered.based.end()),
       released_(recovered.released) {
-  // Without an event descriptor the caller cannot wait for completed writes, so the journal needs its own thread.
+  // To drive the writes itself, the journal's user needs a descriptor that signals completed writes. If the queue has
+  // no such descriptor, the journal's own thread drives them.
   if (driven_by_ == DrivenBy::kCaller && queue.queue->event_descriptor() < 0) driven_by_ = DrivenBy::kThread;
   if (driven_by_ == DrivenBy::kThread) blocks_in_flight_ = 1;
   segments_ = std::make_unique<SegmentStore>(
@@ -171,7 +176,7 @@ Result<uint64_t> Journal::Take(RecordType type, uint64_t sublog, std::span<const
   Result<GroupCommit::Appended> appended = commit_->Append(type, sublog, payload);
   if (!appended.ok()) return appended.status();
   apply(*log.value(), appended.value().payload);
-  // If the record began a new segment, older segments may be unneeded: the new one repeats the state of all sublogs.
+  // A new segment begins with the state of all sublogs. So if this record began one, older segments may be unneeded.
   const bool begun = segments_with_base_.insert(appended.value().payload.segment).second;
   if (begun || type == RecordType::kTruncatePrefix || type == RecordType::kTruncateSuffix) ReleaseDead();
   return appended.value().write_sequence;
@@ -333,8 +338,8 @@ Status Journal::Close() {
   return status;
 }
 
-// Saves the sequence number of a new segment's first block in the superblock, once that block is durable. Recovery can
-// then notice if the newest segment is missing. Returns true if the superblock was updated.
+// Saves the sequence number of a new segment's first block in the superblock, once that block is durable. This lets
+// recovery notice if the newest segment is missing. Returns true if the superblock was updated.
 bool Journal::SaveBegunSequence() {
   const uint64_t begun = commit_->begun_sequence();
   return begun > superblock_sequence_.value_or(0) && SaveDurableSequence(begun).ok() && superblock_sequence_ == begun;

@@ -1,13 +1,13 @@
 // A journal stores logs durably in one directory. It holds several independent logs, called sublogs, in one append-only
 // stream of records. Records are grouped into blocks, one for each disk write, and blocks fill segment files. This
-// header is the interface of the storage engine, which does not depend on Node. Any thread may make any call, unless a
-// method says otherwise.
+// header is the interface of the storage engine, which does not depend on Node.js. Any thread may call any method,
+// unless the method's comment says otherwise.
 //
-// Appending calls return a write sequence number at once. A record is durable when the listener reports its number or a
-// higher one. Reads return only durable bytes with a valid checksum.
+// Methods that append return a write sequence number immediately. A record is durable when the JournalListener is
+// called with its number or a higher one. Reads return only durable bytes with a valid checksum.
 //
-// Journal joins three parts: recovery (recovery/recovery.h) reads the directory when it is opened, the index
-// (index/log_index.h) knows where each batch is, and group commit (write/group_commit.h) writes. In this folder:
+// Journal combines three parts. Recovery (recovery/recovery.h) reads the directory when it is opened. The index
+// (index/log_index.h) knows where each batch is. Group commit (write/group_commit.h) writes. The files in this folder:
 //   journal.cc          opens, appends and closes
 //   journal_create.cc   formats a new directory
 //   journal_apply.cc    makes several changes atomically
@@ -46,7 +46,7 @@ struct FormatOptions {
   Identity identity;  // Format() sets created_millis to the present time.
   uint64_t segment_bytes = kDefaultSegmentBytes;
   uint64_t first_segment_bytes = 0;  // A smaller size for the first segment, or 0.
-  bool allow_buffered = false;       // Accepts a file system without direct I/O, or one that a power cut erases.
+  bool allow_buffered = false;       // Accepts a file system without direct I/O, or a volatile one such as tmpfs.
   std::vector<std::vector<uint8_t>> genesis;  // Batches that the new journal contains from the start.
   uint64_t hard_state_sublog = 0;             // The sublog to which `hard_state` belongs.
   std::optional<HardState> hard_state;        // Term and vote that the new journal contains from the start.
@@ -59,14 +59,15 @@ struct OpenOptions {
   uint64_t segment_bytes = 0;  // Size of new segments; 0 keeps the size of the newest segment.
   size_t max_block_bytes = 1 << 20;
   size_t max_pending_bytes = 64 << 20;  // Batches are refused with OVERLOADED while this many bytes wait for the disk.
-  bool allow_buffered = false;          // Accepts a file system without direct I/O, or one that a power cut erases.
+  bool allow_buffered = false;          // Accepts a file system without direct I/O, or a volatile one such as tmpfs.
   std::optional<WriteMode> write_mode;  // If empty, the journal uses the best write mode that works.
   uint32_t blocks_in_flight = 4;        // Maximum number of concurrent block writes. Only io_uring can do more than 1.
   std::shared_ptr<const BatchingPolicy> batching = std::make_shared<ImmediateBatching>();
   size_t window_bytes = 8 << 20;        // Maximum size in bytes of the recent blocks that stay in memory for reads.
   uint32_t max_free_segments = 6;       // Maximum number of unneeded segment files to keep for reuse.
   uint64_t scrub_bytes_per_second = 0;  // Read rate of the background scrubber, which looks for damage; 0 disables it.
-  // With kCaller, the journal still uses its own thread if the write mode cannot signal completed writes.
+  // Which thread submits blocks (write/group_commit.h). kCaller falls back to kThread if the write mode cannot signal
+  // completed writes.
   DrivenBy driven_by = DrivenBy::kThread;
 };
 
@@ -84,7 +85,7 @@ struct Change {
   std::optional<std::span<const uint8_t>> value = {};
 };
 
-// A snapshot of a journal's statistics. The counters (base/stats.h) start when the journal is opened.
+// A journal's statistics at one moment. The counters (base/stats.h) start at 0 when the journal is opened.
 struct JournalStats {
   uint64_t blocks;
   uint64_t block_bytes;
@@ -118,8 +119,8 @@ class Journal {
                                                JournalListener& listener);
   ~Journal();
 
-  // Appends a batch, which must directly follow the log's last entry and have no lower term. Returns NO_SPACE on a full
-  // disk. Like all appending methods, returns the write sequence number of the last record that it has added.
+  // Appends a batch. It must directly follow the log's last entry, and its term must not be lower than that entry's.
+  // Returns NO_SPACE on a full disk. Like all appending methods, returns the write sequence number of its last record.
   Result<uint64_t> Append(std::span<const uint8_t> batch);
   // Fills in the checksums of batches that are adjacent in memory, and appends the batches. Appends nothing if a batch
   // is invalid or space is lacking. After any other error, the batches before the failed one stay appended.
@@ -142,18 +143,18 @@ class Journal {
   // change may have a batch, and at most one may have a value.
   Result<uint64_t> Apply(std::span<const Change> changes);
 
-  // Replaces a damaged batch with an intact copy from another scribe. Returns BAD_OPTION for a copy of another batch.
+  // Replaces a damaged batch with an intact copy from another scribe. Returns BAD_OPTION if the copy does not match.
   Result<uint64_t> Repair(std::span<const uint8_t> batch);
   std::vector<DamagedRange> Damage() const;
 
-  // A read has two steps. These two methods choose the batches from the index (see PlanFrom() and PlanThrough() in
-  // read_plan.h). ReadRecent() or Read() then fetches the bytes.
+  // A read has two steps. First, PlanRead() or PlanReadThrough() chooses the batches from the index (see PlanFrom() and
+  // PlanThrough() in read_plan.h). Then ReadRecent() or Read() fetches the bytes.
   Result<ReadPlan> PlanRead(uint64_t sublog, uint64_t from_index, size_t max_bytes, bool as_stubs = false) const;
   Result<ReadPlan> PlanReadThrough(uint64_t sublog, uint64_t last_index, size_t max_bytes) const;
   // Returns true if TruncateSuffix() accepts `from_index`. It refuses an index inside a batch.
   bool CanTruncateFrom(uint64_t sublog, uint64_t from_index) const;
-  // Returns the place of the first bulk batch (BatchEntry::is_bulk) that has an index from `from_index` to `to_index`.
-  // The batch need not be durable yet.
+  // Returns the location of the first bulk batch (BatchEntry::is_bulk) with an entry between `from_index` and
+  // `to_index`. The batch need not be durable yet.
   std::optional<BatchEntry> FindBulk(uint64_t sublog, uint64_t from_index, uint64_t to_index) const;
   // Copies the planned batches to `to` (plan.bytes long) if all of them are still in memory. Else returns false.
   bool ReadRecent(const ReadPlan& plan, uint8_t* to) const;
@@ -162,14 +163,15 @@ class Journal {
 
   // Deletes, in the background, the segment files that are kept for reuse. Call this when other data needs their space.
   void GiveUpFreeSegments() { segments_->GiveUpFreeSegments(); }
-  // Makes compaction more eager for the segments that are full now. It then empties them whenever this frees more bytes
-  // than it copies. Normally it must free four times as many.
+  // Makes compaction more eager for the segments that are already full. Compaction then empties them whenever it frees
+  // more bytes than it copies. Normally it must free four times as many.
   void Reclaim();
 
   // Checks the next few batches for damage (see Scrubber::Step()). Call this only if no scrubber thread runs.
   size_t ScrubStep() { return scrubber_.Step(); }
 
-  // Holds the journal's mutex while `visit` runs. So `visit` must not call the journal: that would deadlock.
+  // Calls `visit` with the sublog's state. The journal's mutex is held, so `visit` would deadlock if it called the
+  // journal.
   template <typename Visit>
   void VisitSublog(uint64_t sublog, Visit visit) const {
     std::lock_guard lock(mutex_);
@@ -177,8 +179,8 @@ class Journal {
   }
   std::vector<uint64_t> Sublogs() const;
 
-  // Changes these two options for later blocks. `blocks_in_flight` must be from 1 to kMaxBlocksInFlight. Not safe to
-  // call at the same time as stats(), so call both from one thread.
+  // Changes the options of the same names (see OpenOptions) for future blocks. `blocks_in_flight` must be from 1 to
+  // kMaxBlocksInFlight. This method must not run concurrently with stats(), so call both from one thread.
   void LimitBlocks(size_t max_block_bytes, uint32_t blocks_in_flight);
   // Starts block writes and handles completed ones, if the journal has no thread for this (see GroupCommit::Drive).
   bool Drive(bool wait, bool is_idle = false);
@@ -252,7 +254,8 @@ class Journal {
   std::unique_ptr<DirectoryLock> lock_;
   RecoveryReport report_;
   JournalListener& listener_;
-  // Held from the admission of batches to the append of the last one, so that no other thread takes their space.
+  // Held from the space check for some batches until the last of them is appended, so that no other thread takes their
+  // space.
   std::mutex admission_mutex_;
   mutable std::mutex mutex_;  // Guards index_. Held during each append, so that index_ gets the records in disk order.
   LogIndex index_;
@@ -274,8 +277,8 @@ inline constexpr char kIdentityName[] = "IDENTITY";
 inline constexpr char kFormattingName[] = "FORMATTING";
 inline constexpr char kLockName[] = "LOCK";
 
-// Tests the disk that holds `directory` by opening the file LOCK there. Lock the directory first: this creates LOCK.
-// Without `allow_buffered`, returns NO_DIRECT_IO if direct I/O fails or a power cut erases all data, as on tmpfs.
+// Tests the disk that holds `directory` by opening the file LOCK there. Lock the directory first, which creates LOCK.
+// Unless `allow_buffered` is true, returns NO_DIRECT_IO if direct I/O fails or the file system is volatile, like tmpfs.
 Result<Volume> ChooseVolume(FileSystem& files, const std::string& directory, bool allow_buffered);
 // Reads the identity of a formatted directory. If the file IDENTITY is lost, reads the copy in the superblock.
 Result<LoadedIdentity> LoadIdentity(FileSystem& files, const std::string& directory);

@@ -7,7 +7,8 @@
 namespace scriptorium {
 namespace {
 
-// Refuses changes that could depend on each other. Apply() checks each change against the state before all of them.
+// Refuses changes that could depend on each other. They must be independent, because Apply() validates each change
+// against the state from before the call, in which none of the other changes has been made.
 Status CheckIndependent(std::span<const Change> changes) {
   std::set<uint64_t> sublogs;
   int batches = 0;
@@ -20,7 +21,7 @@ Status CheckIndependent(std::span<const Change> changes) {
     sound = sound && sublogs.insert(change.sublog).second && (edits == 1 || (edits == 0 && change.value));
   }
   if (sound && batches <= 1 && values <= 1) return Status();
-  return Status(Code::kBadOption, "these changes cannot be made together");
+  return Status(Code::kBadOption, "these changes cannot be combined in one atomic write");
 }
 
 // Fills in the checksums of a change's batch. Fails unless the bytes are exactly one batch of the change's sublog.
@@ -28,7 +29,7 @@ Result<BatchHeader> FinishBatchOf(const Change& change) {
   Result<BatchHeader> header = FinishBatch(change.batch);
   if (!header.ok() || (header.value().bytes() == change.batch.size() && header.value().sublog == change.sublog))
     return header;
-  return Status(Code::kBadBatch, "batch refused: a change takes one batch of its own sublog");
+  return Status(Code::kBadBatch, "batch refused: a change must contain exactly one batch, of the change's own sublog");
 }
 
 // Encodes changes as records. The batch comes last, because the index needs the batch's position on disk, and

@@ -1,9 +1,10 @@
-// Compaction frees disk space. Segment files are deleted oldest first, so one old batch that is still needed keeps all
-// later segments on disk. Compaction copies such batches, even damaged ones, to the end of the journal. The old copy
-// stays in use until the new copy is durable. Each run frees more segments than it fills, so compaction ends.
+// Implements journal compaction, which frees disk space in the background. Segment files are deleted oldest first, so
+// one old batch that is still needed (a live batch) keeps all later segments on disk. Compaction copies such batches,
+// even damaged ones, to the end of the journal. The old copy stays in use until the new copy is durable. Each run frees
+// more segments than it fills, so compaction cannot go on forever.
 //
 // On a full disk, no new segment can be created. Compaction then copies only the batches of the oldest segment, and
-// only if they fit into the newest one.
+// only if they fit into the newest segment.
 #include <algorithm>
 #include <thread>
 
@@ -13,13 +14,14 @@
 namespace scriptorium {
 namespace {
 
-// Maximum number of bytes that compaction copies to the end of the journal in one step, to delay appends only briefly.
+// Maximum number of bytes that compaction copies in one step. Small steps delay appends only briefly.
 constexpr size_t kMaxMovedBytes = 1 << 20;
 // Compaction runs only if it frees at least this many bytes of disk space for each byte that it copies.
 constexpr int64_t kWorthWhile = 4;
 // Maximum length of the list of batches that compaction will move. The limit keeps the list at a few megabytes.
 constexpr size_t kMaxLiveBatches = 1 << 16;
-// Compaction releases the journal's mutex after it has scanned or settled this many batches, so that appends can run.
+// Compaction releases the journal's mutex regularly, so that appends can run: after it has scanned kMaxScanned batches,
+// and after it has pointed the index to the new copies of kMaxSettled batches.
 constexpr size_t kMaxScanned = 1 << 15;
 constexpr size_t kMaxSettled = 1 << 10;
 // How long compaction sleeps between two parts of a scan, so that waiting threads get the mutex.
@@ -47,7 +49,7 @@ bool Journal::Compact() {
   SCRIPTORIUM_ASSERT(!damaged || plan.pieces.size() == 1, "a damaged batch is moved by itself");
   std::vector<uint8_t> bytes(plan.bytes);
   const Status read = damaged ? ReadDamaged(plan.pieces[0], bytes.data()) : ReadLocations(plan, bytes.data());
-  // The read has marked any damaged batch in the index. Report progress then, so that the next step moves that batch.
+  // After kCorrupt, the read has marked the damaged batch in the index. Return true, so that the next step moves it.
   if (!read.ok()) return read.code() == Code::kCorrupt;
   size_t offset = 0;
   for (const ReadPlan::Piece& piece : plan.pieces) {
@@ -84,8 +86,8 @@ bool Journal::SettleMoves() {
   return settled > 0;
 }
 
-// Returns the segment up to which compaction should empty all segments, for the largest gain in disk space. Returns 0
-// if no choice frees enough for the bytes that it copies. The caller must hold the mutex.
+// Chooses how far to compact. Returns the last segment that compaction should empty for the largest gain in disk space.
+// Returns 0 if no choice frees enough space to justify the copying. The caller must hold the mutex.
 uint32_t Journal::FindWorthwhile() const {
   const auto& live = index_.use().live_bytes();
   const uint32_t newest = commit_->durable_end().segment;
@@ -101,7 +103,7 @@ uint32_t Journal::FindWorthwhile() const {
   for (auto at = live.begin(); at != live.end() && at->first < newest;) {
     const uint32_t segment = at->first;
     wanted += static_cast<int64_t>(at->second);
-    // Segments are deleted oldest first. So emptying this one also frees the next ones, if they hold no needed batches.
+    // Segments are deleted oldest first. So emptying `segment` also frees the segments without live batches behind it.
     const uint32_t next = ++at == live.end() ? newest : std::min(at->first, newest);
     for (; counted + 1 < next; ++counted) freed += static_cast<int64_t>(segments_->SizeOf(counted)) - base_bytes;
     const int64_t gain = freed - (segment < reclaim_below_ ? 1 : kWorthWhile) * wanted;
@@ -131,8 +133,9 @@ void Journal::FindLiveBatches() {
     live_batches_.erase(live_batches_.begin(), live_batches_.end() - kMaxLiveBatches);
 }
 
-// Adds the batches in segments up to `last` to `live_batches_`. The scan starts at `*sublog` and `*index`. Returns true
-// if it stopped early to release the mutex. It has then updated both, and the caller must call it again.
+// Adds the batches that are stored in segments up to `last` to `live_batches_`. The scan starts at entry `*index` of
+// `*sublog`. Returns true if the scan stopped early to release the mutex. `*sublog` and `*index` then say where to
+// continue, and the caller must call this function again.
 bool Journal::ScanForLiveBatches(uint32_t last, uint64_t* sublog, uint64_t* index) {
   std::lock_guard lock(mutex_);
   size_t scanned = 0;
@@ -158,7 +161,7 @@ bool Journal::ScanForLiveBatches(uint32_t last, uint64_t* sublog, uint64_t* inde
   return false;
 }
 
-// Plans the read of the next batches to move. A damaged batch is planned alone, and sets `*damaged`.
+// Plans the read of the next batches to move. A damaged batch gets a plan of its own, and `*damaged` is set to true.
 ReadPlan Journal::PlanMoves(bool* damaged) {
   std::lock_guard lock(mutex_);
   const auto is_unmoved = [&](const ReadPlan::Piece& piece) {
@@ -177,13 +180,14 @@ ReadPlan Journal::PlanMoves(bool* damaged) {
   return plan;
 }
 
-// Copies a batch to the end of the journal, unless it was truncated or moved meanwhile. Returns false on an error.
+// Copies a batch to the end of the journal, unless it has been truncated or moved since it was read. Returns false on
+// an error.
 bool Journal::Move(const ReadPlan::Piece& piece, std::span<uint8_t> bytes, bool damaged) {
   std::lock_guard lock(mutex_);
   const Position from{piece.segment, piece.offset};
   if (!IsStoredAt(piece.sublog, piece.first_index, from)) return true;
   // A truncation may have removed the last entries of this batch. The truncation's record will be deleted with the old
-  // segments, so the header of the new copy must count only the remaining entries.
+  // segments, which would bring those entries back. So the header of the new copy counts only the remaining entries.
   LimitCount(bytes.data(), index_.Find(piece.sublog).Recall(piece.sublog, piece.first_index).count);
   Result<BatchHeader> batch = ParseBatchHeader(bytes);
   if (!batch.ok() || !index_.Find(piece.sublog).CheckMove(batch.value()).ok()) return false;

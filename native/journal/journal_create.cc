@@ -1,5 +1,6 @@
-// Creates a new journal. The identity is written to the file FORMATTING, which is renamed to IDENTITY when all else is
-// durable. So an interrupted creation can be repeated, but a journal that lost its identity is never overwritten.
+// Creates a new journal. The journal's identity is first written to the file FORMATTING, which is renamed to IDENTITY
+// once everything else is durable. So a directory with FORMATTING holds an interrupted creation, which can safely start
+// over. A directory with segments but neither file is a journal that has lost its identity, and is never overwritten.
 #include <algorithm>
 
 #include "format/superblock.h"
@@ -35,7 +36,7 @@ Result<std::vector<std::string>> Leftovers(FileSystem& files, const std::string&
   for (const std::string& name : names.value()) {
     if (IsAllowedBeforeFormat(name)) continue;
     const bool ours = name == kPrepareName || name == kSuperblockName || ParseSegmentName(name).has_value();
-    if (!half_made || !ours) return Status(Code::kNotEmpty, directory + ": not empty, it holds " + name);
+    if (!half_made || !ours) return Status(Code::kNotEmpty, directory + ": not empty, it contains " + name);
     leftovers.push_back(name);
   }
   return leftovers;
@@ -63,7 +64,7 @@ Status WriteGenesis(FileSystem& files, const FormatOptions& options, const Ident
     const Record record{type, sublog, 0, payload, 0};
     if (Status status = index.Replay(record, {}); !status.ok()) return status;
     commit.Drive(true);
-    // Return an I/O error, not "journal failed": the caller is creating a journal and has not opened one.
+    // Report a failed write as an I/O error. "Journal failed" would mislead, because the user has no open journal yet.
     Status status = commit.failure();
     return status.code() == Code::kJournalFailed ? status.As(Code::kIoError) : status;
   };
@@ -89,7 +90,8 @@ Status Journal::Format(FileSystem& files, const FormatOptions& options) {
   identity.created_millis = files.NowMillis();
   identity.is_extended = options.first_segment_bytes != 0;
   if (Status status = files.MakeDirectory(directory); !status.ok()) return status;
-  // Check for other files before creating the lock file, to leave a wrong directory unchanged, and again after locking.
+  // Check for unrelated files twice: before creating the lock file, so that a wrong directory stays unchanged, and
+  // again while holding the lock.
   if (auto leftovers = Leftovers(files, directory); !leftovers.ok()) return leftovers.status();
   Result<std::unique_ptr<DirectoryLock>> lock = files.Lock(path(kLockName));
   if (!lock.ok()) return lock.status();

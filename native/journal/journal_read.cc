@@ -9,12 +9,13 @@
 namespace scriptorium {
 namespace {
 
-// Reads up to this size use a buffer that the thread keeps. Larger reads allocate their own.
+// Reads of up to this size reuse a thread-local buffer. Larger reads allocate a temporary buffer.
 constexpr uint32_t kKeptBufferBytes = 2 << 20;
 
 }  // namespace
 
-// Batches in memory need no check: their checksums were verified when they were appended.
+// Copies the planned batches from the journal's in-memory window of recent writes. Returns false if a batch is not
+// available there. The checksums are not verified again, because that was done when the batches were appended.
 bool Journal::ReadRecent(const ReadPlan& plan, uint8_t* to) const {
   for (const ReadPlan::Piece& piece : plan.pieces) {
     if (!commit_->window().Copy({piece.segment, piece.offset}, piece.read_bytes(), to)) return false;
@@ -29,7 +30,8 @@ Status Journal::Read(const ReadPlan& plan, uint8_t* to) {
   ReadPlan current = plan;
   for (;;) {
     const Status status = ReadLocations(current, to);
-    // Read again if a segment was released meanwhile: its file may hold new data, and compaction has moved the batches.
+    // Journal compaction may have moved the batches during the read and released their segment, whose file may then be
+    // reused for new data. In that case, find the batches' new places and read again.
     const bool stale = std::any_of(current.pieces.begin(), current.pieces.end(),
                                    [&](const ReadPlan::Piece& piece) { return segments_->Released(piece.segment); });
     if (!stale) return status;
@@ -37,7 +39,7 @@ Status Journal::Read(const ReadPlan& plan, uint8_t* to) {
   }
 }
 
-// Updates `plan` with the current places of its batches. Returns RANGE_GONE if a batch was truncated meanwhile.
+// Updates `plan` with the current places of its batches. Returns RANGE_GONE if a planned batch has been truncated.
 Status Journal::PlanAgain(ReadPlan* plan) const {
   const Position durable_end = commit_->durable_end();
   std::lock_guard lock(mutex_);
@@ -45,8 +47,8 @@ Status Journal::PlanAgain(ReadPlan* plan) const {
     const Sublog& log = index_.Find(piece.sublog);
     const uint64_t inside = std::max(piece.first_index, log.log_start().index + 1);
     const BatchEntry* entry = inside > log.tail().index ? nullptr : &log.batches()[log.Find(inside)];
-    // An entry that is not durable yet is a new batch that has replaced the planned one. Its place on disk may still
-    // hold old bytes, which would be mistaken for damage.
+    // Only durable batches are planned, so a batch that is not durable is a new one that has replaced the planned
+    // batch. It must not be read: its place on disk may still hold old bytes, which would be mistaken for damage.
     if (entry == nullptr || entry->first_index != piece.first_index || entry->bytes != piece.bytes || entry->hole() ||
         Position{entry->segment, entry->offset} >= durable_end) {
       return Status(Code::kRangeGone, "index " + std::to_string(piece.first_index) + " is gone");
@@ -57,10 +59,10 @@ Status Journal::PlanAgain(ReadPlan* plan) const {
   return Status();
 }
 
-// Reads the planned batches from the places that the plan names. A batch that fails its check is read again by itself.
+// Reads the planned batches from disk, several per request. A batch that fails its check is read again separately.
 Status Journal::ReadLocations(const ReadPlan& plan, uint8_t* to) {
   const uint32_t alignment = std::max<uint32_t>(volume_.alignment, 4096);
-  // The page faults of a new buffer cost more than the read, so each thread keeps one for small reads.
+  // The page faults of a new buffer cost more than the read itself, so each thread reuses one buffer for small reads.
   thread_local AlignedBuffer small;
   AlignedBuffer large;
   for (size_t at = 0; at < plan.pieces.size();) {
@@ -87,8 +89,8 @@ Status Journal::ReadLocations(const ReadPlan& plan, uint8_t* to) {
   return Status();
 }
 
-// Reads one whole batch without checking it. If the disk cannot read it, the result's `outcome` is the disk's error,
-// and the unread bytes are zero in `to`.
+// Reads one whole batch into `to` without checking it. If the disk reports a read error, the call still succeeds: the
+// error is returned in PieceRead::outcome, and the bytes that could not be read are zero in `to`.
 Result<Journal::PieceRead> Journal::ReadPiece(const ReadPlan::Piece& piece, uint8_t* to) {
   const uint32_t alignment = std::max<uint32_t>(volume_.alignment, 4096);
   const uint64_t begin = RoundDown(piece.offset, alignment);
@@ -102,15 +104,15 @@ Result<Journal::PieceRead> Journal::ReadPiece(const ReadPlan::Piece& piece, uint
   return PieceRead{file.value()->path(), std::move(outcome)};
 }
 
-// Reads a batch again after a bad read, and marks it as damaged if this read is bad too. A single bad read may be a
-// passing fault, so it does not count as damage (S14).
+// Reads one batch again after a failed read or check, and marks the batch as damaged if this attempt also fails. A
+// single failure may be transient, so it does not count as damage (S14).
 Status Journal::ReadAlone(const ReadPlan::Piece& piece, uint8_t* to) {
   Result<PieceRead> read = ReadPiece(piece, to);
   if (!read.ok()) return read.status();
   const auto& [path, outcome] = read.value();
   if (!outcome.ok()) {
     NoteDamage(piece, std::nullopt);
-    return Status::At(Code::kCorrupt, path, piece.offset, "the disk does not read it: " + outcome.message());
+    return Status::At(Code::kCorrupt, path, piece.offset, "the batch cannot be read from disk: " + outcome.message());
   }
   const std::span<const uint8_t> stored(to, piece.bytes);
   const Status status = CheckStored(stored, piece, path);
@@ -131,7 +133,7 @@ Status Journal::ReadStubAlone(const ReadPlan::Piece& piece, uint8_t* to) {
   std::vector<uint8_t> whole(piece.bytes);
   if (Status status = ReadAlone(piece, whole.data()); !status.ok()) return status;
   std::memcpy(to, whole.data(), kStubBytes);
-  return MakeStub({to, kStubBytes}) ? Status() : Status(Code::kCorrupt, "a bulk batch was stored without a place");
+  return MakeStub({to, kStubBytes}) ? Status() : Status(Code::kCorrupt, "a stored bulk batch has no valid stub");
 }
 
 // Reads the bytes of a damaged batch and rebuilds its header in memory, so that compaction can move the batch.

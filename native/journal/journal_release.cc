@@ -1,12 +1,13 @@
-// Deletes old segments that no log needs. First, a release record names the oldest segment to keep, which begins with
-// the state of all sublogs. Older segments are deleted only when this record and all earlier ones are durable.
+// Deletes old segments that no sublog needs, in two steps. First the journal appends a release record, which names the
+// oldest segment to keep. That segment must begin with base records, which repeat the state of all sublogs. The older
+// segments are deleted only once the release record and all records before it are durable.
 #include "base/assert.h"
 #include "journal/journal.h"
 
 namespace scriptorium {
 
-// Appends a release record if old segments have become unneeded. The oldest segment to keep is the newest one that has
-// base records and is not after any live batch. The caller must hold the mutex.
+// Appends a release record if old segments have become unneeded. The caller must hold the mutex. To find the oldest
+// segment to keep, it takes the oldest segment with a live batch, and goes back to the nearest one with base records.
 void Journal::ReleaseDead() {
   if (segments_with_base_.empty()) return;
   const auto& live = index_.use().live_bytes();

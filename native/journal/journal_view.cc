@@ -24,8 +24,8 @@ Result<std::shared_ptr<JournalView>> JournalView::Open(FileSystem& files, const 
   return view;
 }
 
-// Loads the index. The writer creates and frees segments meanwhile, which can cause any error. So an error is returned
-// only if two attempts in a row fail with the same message and find the same segments.
+// Loads the index. The writing process may create and free segments during the load, which can make the load fail with
+// any error. So an error is returned only if two attempts in a row give the same message and see the same segments.
 Status JournalView::Load() {
   constexpr int kAttempts = 50;
   Status failure;
@@ -50,7 +50,7 @@ Status JournalView::LoadOnce() {
   Result<std::unique_ptr<File>> last = files_.Open(PathOf(end().segment), OpenMode::kRead, options_.direct);
   const Status flushed = last.ok() ? last.value()->DataSync() : last.status();
   if (!flushed.ok() && flushed.code() != Code::kReadOnly) return flushed;
-  // If the writer reused the last segment while it was read, recovery has mistaken that for the end of the log.
+  // If the writer reused the last segment while Recover() read it, the recovered log may end too early. Check for that.
   return CheckKept(end().segment);
 }
 
@@ -79,7 +79,7 @@ Status JournalView::Read(const ReadPlan& plan, uint8_t* to) const {
     const ReadSpan span = SpanFrom(plan, at, options_.alignment);
     const auto pieces = std::span(plan.pieces).subspan(at, span.end - at);
     Status status = ReadPieces(pieces, span, to);
-    // Read again after an error: a single bad read may be a passing fault (S14).
+    // Retry once after an error, because the fault may be transient (S14).
     if (!status.ok()) status = ReadPieces(pieces, span, to);
     if (Status kept = CheckKept(pieces[0].segment); !kept.ok()) return kept;
     if (!status.ok()) return status;

@@ -1,9 +1,9 @@
-// A read-only view of a journal as it was at one moment, while another process may write to it. The view takes no lock,
-// changes nothing and holds no file open, so the writer never waits for it. Any thread may make any call.
+// A read-only view of a journal as it was at one moment. Another process may be writing to the journal. The view takes
+// no lock, changes nothing and holds no file open, so the writer never waits for it. Thread-safe.
 //
-// The writer may reuse an old segment file at any time. It renames the file, then writes a header with a new nonce (a
-// random number), and only then writes new blocks. So the view reads the header again after each read, and trusts the
-// data only if the nonce is unchanged.
+// The writer may reuse an old segment file at any time. To do so, it renames the file, then writes a header with a new
+// nonce (a random number), and only then writes new blocks. So after each read the view reads the segment's header
+// again, and trusts the data only if the nonce is unchanged.
 #ifndef SCRIPTORIUM_JOURNAL_VIEW_H_
 #define SCRIPTORIUM_JOURNAL_VIEW_H_
 

@@ -6,7 +6,7 @@
 namespace scriptorium {
 namespace {
 
-// Two batches are read in one request if at most this many bytes lie between them: this is faster than two requests.
+// If at most this many bytes lie between two batches, reading both and the gap is faster than making two requests.
 constexpr uint32_t kJoinGapBytes = 64 << 10;
 constexpr uint32_t kMaxSpanBytes = 4 << 20;
 
@@ -45,7 +45,7 @@ Result<ReadPlan> PlanFrom(const LogIndex& index, Position durable_end, uint64_t 
     }
   }
   if (plan.pieces.empty()) {
-    return Status(Code::kBeyondTail, "index " + std::to_string(from_index) + " is not there yet, or not yet durable");
+    return Status(Code::kBeyondTail, "index " + std::to_string(from_index) + " is not yet written, or not yet durable");
   }
   return plan;
 }
@@ -88,7 +88,7 @@ Status CheckStored(std::span<const uint8_t> bytes, const ReadPlan::Piece& piece,
   Result<BatchHeader> batch = ParseBatch(bytes);
   if (!batch.ok()) return Status::At(Code::kCorrupt, path, piece.offset, batch.status().message());
   if (batch.value().sublog != piece.sublog || batch.value().first_index != piece.first_index) {
-    return Status::At(Code::kCorrupt, path, piece.offset, "another batch stands where this one was stored");
+    return Status::At(Code::kCorrupt, path, piece.offset, "holds a different batch than the one that was stored there");
   }
   return Status();
 }

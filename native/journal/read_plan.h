@@ -1,4 +1,5 @@
-// Chooses the batches for a read from the index, and checks what the disk returns for them.
+// Plans and checks reads of the journal, for Journal and JournalView. These functions look up the requested batches in
+// the log index, group them into disk requests, and check the bytes that the disk returns.
 #ifndef SCRIPTORIUM_READ_PLAN_H_
 #define SCRIPTORIUM_READ_PLAN_H_
 
@@ -19,10 +20,10 @@ struct ReadPlan {
     uint32_t segment;
     uint32_t offset;
     uint32_t bytes;
-    // If true, only the batch's stub is read. A bulk batch holds part of an out-of-line value or other bulk data. Its
-    // stub is its first kStubBytes, which say where that data belongs, without the data (format/batch.h).
+    // If true, only the first kStubBytes of the batch are read. These are the stub of a bulk batch: they say where the
+    // batch's content, such as part of an out-of-line value, belongs, and omit the content itself (format/batch.h).
     bool as_stub = false;
-    uint32_t count = UINT32_MAX;  // Number of entries to return. Lower than stored if a truncation cut the batch.
+    uint32_t count = UINT32_MAX;  // Number of entries to return. Fewer than are stored if a truncation cut the batch.
 
     uint32_t read_bytes() const { return as_stub ? kStubBytes : bytes; }
   };
@@ -35,7 +36,8 @@ struct ReadPlan {
 // the stub of each bulk batch is read.
 Result<ReadPlan> PlanFrom(const LogIndex& index, Position durable_end, uint64_t sublog, uint64_t from_index,
                           size_t max_bytes, bool as_stubs);
-// Like PlanFrom(), but the read ends with the batch that contains `last_index`, and reaches back up to `max_bytes`.
+// Like PlanFrom(), but plans backwards: the read ends with the batch that contains `last_index`, and includes as many
+// of the preceding batches as `max_bytes` allows.
 Result<ReadPlan> PlanThrough(const LogIndex& index, Position durable_end, uint64_t sublog, uint64_t last_index,
                              size_t max_bytes);
 

@@ -1,4 +1,5 @@
-// Reads batches on a separate thread, in the order of the requests, for a caller that must not block.
+// Reads batches from a journal on a separate thread, in the order of the requests. The addon uses it so that reads do
+// not block the JavaScript thread.
 #ifndef SCRIPTORIUM_READ_QUEUE_H_
 #define SCRIPTORIUM_READ_QUEUE_H_
 
@@ -15,7 +16,7 @@ namespace scriptorium {
 
 class ReadQueue {
  public:
-  // Called on the reading thread when a read has ended. Use the memory `to` only if the status is OK.
+  // Called on the reading thread when a read has ended. The destination of the read is valid only if the status is OK.
   using Done = std::function<void(Status)>;
 
   explicit ReadQueue(Journal& journal) : journal_(journal) {}
@@ -59,7 +60,7 @@ class ReadQueue {
       lock.unlock();
       Status status = journal_.Read(request.plan, request.to);
       lock.lock();
-      // Retry after a pause: file descriptors and memory are often available again soon.
+      // kExhausted means that the process is out of file descriptors or memory. That is often temporary, so retry.
       for (int tries = 0; tries < kTries && status.code() == Code::kExhausted && !stopped_; ++tries) {
         changed_.wait_for(lock, kPause, [this] { return stopped_; });
         lock.unlock();

@@ -9,8 +9,8 @@
 namespace scriptorium {
 namespace {
 
-// Shortens a plan so that it covers about `max_bytes` of the disk, and returns the bytes that it covers. The gaps
-// between batches count too: a small batch that was written alone is padded to a whole block.
+// Shortens `plan` so that it covers about `max_bytes` of the disk, and returns the number of disk bytes that it covers.
+// That number includes the gaps between batches, which arise because each write is padded to a whole block.
 size_t Shorten(ReadPlan* plan, size_t max_bytes) {
   size_t covered = 0;
   size_t kept = 0;
@@ -59,11 +59,11 @@ size_t Scrubber::Step() {
     bytes_.resize(read.bytes);
     const uint64_t known = counters_.damaged;
     if (journal_.Read(read, bytes_.data()).ok()) {
-      // The last batch was just checked, so its header tells where the next batch begins.
+      // The read has verified the last batch, so that batch's header can be trusted for the next index.
       const size_t last = read.pieces.back().bytes;
       index_ = ParseBatchHeader(std::span(bytes_).last(last)).value().last_index() + 1;
     } else if (counters_.damaged == known) {
-      // The read failed, but not because of damage. Leave the rest of this sublog's log to the next scrub.
+      // The read failed, but not because of damage. Skip the remainder of this sublog until the next pass.
       NextSublog();
     }
     counters_.scrubbed_bytes += read.bytes;
@@ -105,7 +105,7 @@ void Scrubber::Run() {
       if (!Wait(kBetweenPasses)) return;
       continue;
     }
-    // Pause long enough to keep to the rate. Pause again, up to kMaxYields times, if blocks were written meanwhile.
+    // Pause to keep to the configured rate. If the journal wrote during the pause, pause again, up to kMaxYields times.
     for (int yields = 0; yields <= kMaxYields; ++yields) {
       const uint64_t blocks = counters_.blocks;
       const size_t paid_for = yields == 0 ? bytes : disk_bytes_;
@@ -115,7 +115,7 @@ void Scrubber::Run() {
   }
 }
 
-// Sleeps for `time`. Returns false, at once, if the scrubber is stopped.
+// Sleeps for `time` and returns true. Returns false as soon as the scrubber is stopped.
 bool Scrubber::Wait(std::chrono::nanoseconds time) {
   std::unique_lock lock(mutex_);
   return !changed_.wait_for(lock, time, [this] { return stopped_; });

@@ -1,5 +1,5 @@
 // Reads all stored batches in the background, to find damage while other scribes still have good copies (S53). The
-// scrubber repairs nothing itself. It reads less while the journal writes blocks.
+// scrubber repairs nothing itself. It slows down while the journal is writing.
 #ifndef SCRIPTORIUM_SCRUBBER_H_
 #define SCRIPTORIUM_SCRUBBER_H_
 
@@ -22,7 +22,7 @@ class Scrubber {
 
   Status Start(uint64_t bytes_per_second);
   void Stop();
-  // Reads the next few batches. Returns the number of bytes read, or 0 when all batches have been read.
+  // Reads the next few batches, and returns the number of bytes read. Returns 0 at the end of a pass over all batches.
   size_t Step();
 
  private:
@@ -31,15 +31,15 @@ class Scrubber {
   void Run();
   bool Wait(std::chrono::nanoseconds time);
 
-  // Maximum number of bytes per read, including the gaps between batches. Short reads do not hold up appends.
+  // Maximum number of bytes per read, including the gaps between batches. Reads are short so as not to delay appends.
   static constexpr size_t kStepBytes = 256 << 10;
-  // Maximum number of extra pauses after a read. The scrubber makes extra pauses while the journal writes blocks.
+  // The scrubber pauses after each read, and again if the journal wrote during the pause. This limits the extra pauses.
   static constexpr int kMaxYields = 3;
   static constexpr std::chrono::seconds kBetweenPasses{1};
 
   Journal& journal_;
   Counters& counters_;
-  std::vector<uint64_t> sublogs_;  // All sublogs in the journal. Their logs are checked one by one.
+  std::vector<uint64_t> sublogs_;  // All sublogs in the journal. They are checked one after another.
   size_t sublog_ = 0;              // Position in sublogs_ of the sublog being read.
   uint64_t index_ = 0;             // Next log index to read in this sublog.
   std::vector<uint8_t> bytes_;

@@ -13,8 +13,8 @@
 
 namespace scriptorium::layout {
 
-// Fields that both messages have. A frame consists of a head, with the fixed fields, and then any batches. The checksum
-// at offset 0 covers the rest of the head.
+// Fields that both messages have. A frame consists of a head with the fixed fields, followed by any batches. The
+// checksum at offset 0 covers the rest of the head.
 inline constexpr size_t kHeadBytes = 4;  // Offset of the field that holds the size of the head.
 inline constexpr size_t kType = 8;
 inline constexpr size_t kFrameBytes = 12;  // Offset of the field that holds the size of the frame.

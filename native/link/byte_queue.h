@@ -1,6 +1,6 @@
-// A queue of bytes in contiguous memory, so that a system call can fill or drain it in place. Whenever the queue is
-// empty, it restarts at the front of its memory, so a queue that is drained promptly reuses the same few pages. Not
-// thread-safe.
+// A queue of bytes in contiguous memory, so that a system call can fill or drain it in place. Whenever the queue
+// becomes empty, it starts again at the beginning of its memory. A queue that is drained promptly therefore reuses the
+// same few pages. Not thread-safe.
 #ifndef SCRIPTORIUM_BYTE_QUEUE_H_
 #define SCRIPTORIUM_BYTE_QUEUE_H_
 

@@ -81,8 +81,8 @@ void Connection::Abort() {
   Break();
 }
 
-// Sends `head` and then `rest`, and keeps in the outbox what the kernel does not take. If earlier bytes are still
-// waiting there, the new bytes only join them.
+// Sends `head` followed by `rest`, and queues in the outbox whatever the kernel does not accept. If the outbox already
+// holds unsent bytes, this only queues the new bytes behind them.
 void Connection::Write(std::span<const uint8_t> head, std::span<const uint8_t> rest) {
   if (is_shut_) return;
   const bool is_first = outbox_.empty();
@@ -104,8 +104,8 @@ void Connection::Drain() {
   if (is_ending_ && outbox_.empty() && !is_shut_.exchange(true)) shutdown(descriptor_, SHUT_WR);
 }
 
-// Writes to the socket once, and returns how many bytes the caller can discard. After an error, that is all of them,
-// because nothing more can be sent. What the peer has sent can still be read.
+// Writes to the socket once, and returns how many bytes the caller can discard. After an error it returns the full
+// size, because nothing more can be sent. Data from the peer can still be read after such an error.
 size_t Connection::Transmit(std::span<const uint8_t> head, std::span<const uint8_t> rest) {
   iovec parts[] = {{const_cast<uint8_t*>(head.data()), head.size()}, {const_cast<uint8_t*>(rest.data()), rest.size()}};
   msghdr message{};

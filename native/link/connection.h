@@ -1,6 +1,6 @@
-// A WebSocket connection between two servers, after Node.js has done the HTTP upgrade, with or without TLS. No call
-// blocks: bytes that the kernel does not take at once wait in an outbox. Any thread may send, but only one thread at a
-// time may call Receive() and use the reader.
+// A WebSocket connection between two servers, with or without TLS, which the addon takes over after Node.js has done
+// the HTTP upgrade. No call blocks: bytes that the kernel does not accept immediately wait in an outbox. Any thread may
+// send, but only one thread at a time may call Receive() and use reader().
 #ifndef SCRIPTORIUM_CONNECTION_H_
 #define SCRIPTORIUM_CONNECTION_H_
 
@@ -24,7 +24,7 @@ class Connection {
   // The state of the receiving direction. kEnded: the peer has finished sending. kFailed: broken or aborted.
   using State = TlsSession::State;
 
-  // Owns `descriptor`, a connected socket that does not block. `tls` has finished its handshake, or is null.
+  // Takes ownership of `descriptor`, a connected non-blocking socket. `tls` is null or has finished its handshake.
   Connection(int descriptor, const Options& options, std::unique_ptr<TlsSession> tls);
   Connection(const Connection&) = delete;
   Connection& operator=(const Connection&) = delete;
@@ -32,16 +32,16 @@ class Connection {
 
   int descriptor() const { return descriptor_; }
   FrameReader& reader() { return reader_; }
-  // Reads from the socket once. Call it only if the reader has no item.
+  // Reads from the socket once, into reader(). Call it only when reader() has nothing more to return.
   void Receive();
   State input() const { return input_; }
   // Why TLS has failed; empty if it has not.
   std::string tls_failure();
   uint64_t received_bytes() const { return received_bytes_; }
 
-  // Sends a frame straight from `payload`, and copies to the outbox only what the kernel does not take at once. If a
-  // message would make the outbox exceed its limit, aborts the connection and returns false. Frames that are sent after
-  // a close frame are dropped.
+  // Sends a frame directly from `payload`. Only the bytes that the kernel does not accept immediately are copied to the
+  // outbox. If a message would make the outbox exceed its limit, aborts the connection and returns false. Frames that
+  // are sent after a close frame are dropped.
   bool Send(Opcode opcode, std::span<const uint8_t> payload);
   // Sends bytes without a frame header. This is for the HTTP response to the upgrade request.
   void SendRaw(std::span<const uint8_t> bytes);
@@ -50,7 +50,7 @@ class Connection {
   size_t outbox_bytes() const { return outbox_bytes_; }
   // Shuts down the sending direction, once the outbox is empty.
   void End();
-  // Shuts down both directions at once. A thread that waits for the socket wakes up.
+  // Shuts down both directions immediately. This wakes any thread that is waiting for the socket.
   void Abort();
   bool is_closed() const { return input_ == State::kFailed || (input_ == State::kEnded && is_shut_); }
 

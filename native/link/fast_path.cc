@@ -1,5 +1,7 @@
-// Implements FastPath (fast_path.h). It must accept and answer exactly as src/core/scribe/core.ts would.
-// test/native/mutants.test.ts and test/tools/stress/mutants.ts plant bugs in this file by replacing pieces of its text.
+// Implements FastPath (fast_path.h). It must accept appends and reply to them exactly as src/core/scribe/core.ts would.
+//
+// Take care when editing: test/native/mutants.test.ts and test/tools/stress/mutants.ts plant bugs in this file by
+// replacing pieces of its text.
 #include "link/fast_path.h"
 
 #include <algorithm>
@@ -19,7 +21,8 @@ constexpr uint32_t kHasSession = 0x8000'0000;
 constexpr size_t kSessionHeaderBytes = 24;
 constexpr uint32_t kHasOutOfLineValue = 0x4000'0000;
 constexpr size_t kMaxEntryBytes = 1 << 20;
-// Maximum number of sync durations to keep for metrics. The limit matters only if Report() is not called for long.
+// Maximum number of sync durations to keep for metrics. Report() clears the list, so the limit is reached only if
+// Report() is not called for a long time.
 constexpr size_t kMaxSyncSamples = 1 << 14;
 
 uint64_t Load48(const uint8_t* from) { return Load<uint32_t>(from) | uint64_t{Load<uint16_t>(from + 4)} << 32; }
@@ -89,8 +92,8 @@ bool FastPath::Take(std::span<const uint8_t> frame, double now_millis) {
   if (const uint64_t commit = std::min(contact_->commit, *tail); commit > state_.commit) {
     state_.commit = commit;
     SCRIPTORIUM_ASSERT(state_.commit <= state_.tail, "the commit index never advances beyond the log");
-    // Save the commit index, unless this append only confirms a read: a read must not cause a disk write. If there is
-    // no space for the record, go on without it, because the saved index is only a hint.
+    // Save the commit index, unless this append only confirms a read: a read must not cause a disk write. If the
+    // journal has no space for the commit index, continue without saving it, because the saved index is only a hint.
     const uint64_t write_sequence = batches.empty() && is_echo ? 0 : effects_.SaveCommitHint(commit, state_.term);
     if (write_sequence != 0) unfinished_.push_back({write_sequence, *tail});
   }
@@ -98,7 +101,7 @@ bool FastPath::Take(std::span<const uint8_t> frame, double now_millis) {
   return true;
 }
 
-// True if `frame` is an intact `append` from the granted leader, and directly follows the end of the log.
+// True if `frame` is an intact `append` from the leader named in the grant, and directly follows the end of the log.
 bool FastPath::IsContinuation(std::span<const uint8_t> frame) const {
   using namespace layout::append;
   if (!layout::HasHead(frame, kFrameType, kBatches)) return false;
@@ -106,14 +109,16 @@ bool FastPath::IsContinuation(std::span<const uint8_t> frame) const {
   if (number_at(layout::kTerm) != state_.term) return false;
   if (!std::equal(state_.incarnation.begin(), state_.incarnation.end(), &frame[layout::kIncarnation])) return false;
   if (number_at(kPrevIndex) != state_.tail || number_at(kPrevTerm) != state_.term) return false;
-  // Each reply promises the leader a lease, and the core learns only of the last append. The last promise covers all
-  // earlier ones only if every lease has the same length. So leave an append with another length to the core.
+  // Each reply promises the leader a lease. The core must honour all these leases, but Report() describes only the last
+  // append. The last lease is sure to end latest only if all leases have the same length. So an append that asks for a
+  // different length is left to the core.
   if (std::min<uint64_t>(Load<uint32_t>(&frame[kLease]), state_.max_lease_millis) != state_.lease_millis) return false;
   return number_at(kCommit) <= kMaxInteger && number_at(kRound) <= kMaxInteger && frame[kEcho] <= 1;
 }
 
-// Returns the last index of the log after `batches`. Returns nothing unless all batches are well formed, follow the
-// tail, have this term, and hold only commands, bulk data or synthetic load. Other kinds need the core.
+// Returns the last index that the log would have after appending `batches`. Returns nullopt if the core must handle the
+// batches. The fast path accepts only well-formed batches of the current term that continue the log, and that hold
+// commands, bulk data or synthetic load.
 std::optional<uint64_t> FastPath::TailAfter(std::span<const uint8_t> batches) const {
   uint64_t tail = state_.tail;
   while (!batches.empty()) {

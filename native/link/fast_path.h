@@ -2,10 +2,12 @@
 // and the appended entries become durable. FastPath handles these two events in C++, so that JavaScript and its garbage
 // collector add no latency to a commit.
 //
-// The scribe's core (src/core/scribe/core.ts) grants the fast path when nothing else is going on: it hands over a copy
-// of its state. Before the core handles any other event, it revokes the grant and takes over the progress. For each
-// frame, FastPath either does exactly what the core would do, or refuses the frame and changes nothing. It has no
-// clock, thread or I/O of its own, so the simulator runs it too. Other files call this class "the rule".
+// When nothing else is going on, the scribe's core (src/core/scribe/core.ts) gives FastPath a "grant": permission to
+// handle these events, with a copy of the core's state. Before the core handles any other event, it revokes the grant
+// and updates its state with the progress that FastPath has made.
+//
+// For each frame, FastPath either does exactly what the core would do, or refuses the frame and changes nothing.
+// FastPath has no clock, thread or I/O of its own, so the simulator runs it too. Some other files call it "the rule".
 //
 // This is the main file of native/link, which handles the connections between servers:
 //   fast_path_thread.h  runs FastPath on a thread, with a real connection and journal
@@ -31,8 +33,8 @@ class FastPath {
     uint64_t write_sequence;
     uint64_t tail;
   };
-  // The core's state at the start of a grant. The entries from index `durable` on, and the entry at `commit`, have the
-  // term `term` and match the leader's log.
+  // The core's state at the start of a grant. All entries from index `durable` on must have the term `term` and match
+  // the leader's log. The same must hold for the entry at index `commit`.
   struct Grant {
     uint64_t term;
     std::array<uint8_t, 16> incarnation;  // Identifies the leader's process.
@@ -46,13 +48,14 @@ class FastPath {
     uint64_t max_lease_millis;      // The scribe shortens longer leases to this length.
     std::vector<Write> unfinished;  // Records that are not durable yet, oldest first.
   };
-  // The last append that was accepted. The core needs it for its election timer and for the lease.
+  // Describes the last append that was accepted. The core needs this to know how long the leader counts as live, and
+  // when the leader's lease expires.
   struct LeaderContact {
     uint64_t commit;
     uint32_t leader_timeout_millis;
     double silent_millis;  // Time from that append until the report.
   };
-  // What has happened since the last report. Fields that Grant has too hold their current values.
+  // What has happened since the last report. A field with the same name as in Grant holds the current value.
   struct Progress {
     std::vector<Write> writes;  // New records: the last one that is durable, and all that are not durable yet.
     uint64_t durable_write_sequence;
@@ -78,16 +81,16 @@ class FastPath {
   // Refuses every frame until Renew() is called.
   FastPath(const Grant& grant, Effects& effects);
 
-  // Extends the grant until the time `until_millis`. From then on, every frame is refused. An append is also refused
-  // unless the journal has room for `headroom_bytes` more.
+  // Extends the grant until the time `until_millis`, after which every frame is refused. Before that time, an append is
+  // refused unless the journal has room for its batches plus `headroom_bytes`.
   void Renew(double until_millis, uint64_t headroom_bytes);
-  // Handles `frame` if it is a heartbeat of the granted leader, or an append that continues the log with commands.
-  // Otherwise changes nothing and returns false, and the core must handle the frame.
+  // Handles `frame` if it comes from the leader named in the grant, and is a heartbeat or an append that continues the
+  // log with commands. Otherwise changes nothing and returns false, and the core must handle the frame.
   bool Take(std::span<const uint8_t> frame, double now_millis);
   // Call this when all records up to `write_sequence` are durable. Acknowledges their entries to the leader.
   // `fsync_micros` is how long the last block's write took.
   void Durable(uint64_t write_sequence, uint64_t fsync_micros);
-  // Returns the progress since the last call, for the core to take over.
+  // Returns the progress since the last call, so that the core can update its state.
   Progress Report(double now_millis);
 
  private:

@@ -11,8 +11,8 @@
 namespace scriptorium {
 namespace {
 
-// If a message takes longer than this to arrive, the link is handed back to the event loop. The event loop counts each
-// part of the message as a heartbeat, so that a slow transfer does not look like a dead leader.
+// If a message takes longer than this to arrive, the link is handed back to the event loop. Unlike this thread, the
+// event loop counts parts of a message as heartbeats, so that a slow transfer does not look like a dead leader.
 constexpr int kMaxPartialMillis = 30;
 
 uint64_t WriteSequenceOrZero(const Result<uint64_t>& write_sequence) {
@@ -31,7 +31,7 @@ Status FastPathThread::Grant(Journal& journal, std::shared_ptr<Connection> link,
     if (has_failed_ || is_stopping_) return Status(Code::kClosed, "the journal has failed, or was closed");
     if (wake_descriptor_ < 0) wake_descriptor_ = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (journal_ == nullptr) {
-      if (wake_descriptor_ < 0) return Status(Code::kExhausted, "this process can open no further file");
+      if (wake_descriptor_ < 0) return Status(Code::kExhausted, "this process cannot open any more files");
       if (Status status = thread_.Start("fast path", [this] { Run(); }); !status.ok()) return status;
       journal_ = &journal;
     }
@@ -40,7 +40,7 @@ Status FastPathThread::Grant(Journal& journal, std::shared_ptr<Connection> link,
     partial_since_millis_.reset();
     rule_.emplace(grant, static_cast<FastPath::Effects&>(*this));
     rule_->Renew(BootMillis() + valid_millis, headroom_bytes);
-    // A record that the grant lists as unfinished may have become durable before the core learned of it.
+    // The grant lists the records that the core believes are not yet durable. Some may be durable by now.
     rule_->Durable(durable_write_sequence_, journal.last_durable_micros());
   }
   Wake();
@@ -55,7 +55,7 @@ FastPath::Progress FastPathThread::Renew(double valid_millis, uint64_t headroom_
   return rule_->Report(now);
 }
 
-// The thread need not be woken. It notices that the grant has ended when its poll() next returns.
+// Revoke() need not wake the thread. The thread notices that the grant has ended when its poll() next returns.
 FastPathThread::Revoked FastPathThread::Revoke() {
   const std::lock_guard lock(mutex_);
   SCRIPTORIUM_ASSERT(rule_.has_value(), "only an existing grant is revoked");
@@ -101,7 +101,8 @@ uint64_t FastPathThread::SaveCommitHint(uint64_t index, uint64_t term) {
   return WriteSequenceOrZero(journal_->SaveCommitHint(0, {index, term}));
 }
 
-// If the socket does not take the whole reply, hands the link back: only the event loop waits for a writable socket.
+// Sends a reply to the leader. If the socket does not accept all of it, hands the link back to the event loop, because
+// this thread cannot wait for the socket to become writable.
 void FastPathThread::Reply(std::span<const uint8_t> frame) {
   SCRIPTORIUM_ASSERT(link_ != nullptr, "the fast path replies only during a grant");
   SCRIPTORIUM_ASSERT(!has_failed_, "a scribe sends nothing after its journal has failed");
@@ -127,13 +128,13 @@ void FastPathThread::Run() {
     const bool is_readable = watched[1].revents != 0;
     if (eventfd_t count; is_woken) eventfd_read(wake_descriptor_, &count);
     const bool has_taken = (is_woken || is_readable || is_in_message) && TakeFrames(is_readable);
-    // Submit the new records and handle completed writes. A journal without an event descriptor has its own thread
-    // for this.
+    // Submit the new records and handle completed writes. A journal without an event descriptor does both on its own
+    // thread.
     if (watched[2].revents != 0 || (has_taken && journal_->event_descriptor() >= 0)) journal_->Drive(false, has_taken);
   }
 }
 
-// Reads from the link and passes its frames to the rule, until the rule refuses one. Returns true if it accepted any.
+// Reads from the link and passes each frame to FastPath, until FastPath refuses one. Returns true if it accepted any.
 bool FastPathThread::TakeFrames(bool is_readable) {
   using Kind = FrameReader::Kind;
   const std::lock_guard lock(mutex_);

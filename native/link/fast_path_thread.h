@@ -28,7 +28,8 @@ class FastPathThread final : private FastPath::Effects {
     bool was_handed_back;  // True if the thread had stopped reading and asked for the revocation.
   };
 
-  // `handed_back` is called on any thread when the grant should be revoked. It must not block, nor call this object.
+  // `handed_back` is called, on any thread, when the link's owner should call Revoke(). It must not block or call a
+  // method of this object.
   explicit FastPathThread(std::function<void()> handed_back) : handed_back_(std::move(handed_back)) {}
   ~FastPathThread() override { Stop(); }
 
@@ -41,12 +42,13 @@ class FastPathThread final : private FastPath::Effects {
                uint64_t headroom_bytes);
   // Extends the grant to `valid_millis` from now, and returns the progress since the last report.
   FastPath::Progress Renew(double valid_millis, uint64_t headroom_bytes);
-  // Ends the grant. Once this returns, the thread appends and replies no more.
+  // Ends the grant. After this returns, the thread neither appends nor replies.
   Revoked Revoke();
   // Ends the thread. Close the journal first, because the kernel may cancel the writes of a thread that ends.
   void Stop();
 
-  // The journal's listener calls these. OnDurable() returns false if there is no grant.
+  // The journal's listener calls these two methods when records have become durable, and when the journal has failed.
+  // OnDurable() returns false if there is no grant.
   bool OnDurable(uint64_t write_sequence);
   void OnFailure();
 

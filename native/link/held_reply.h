@@ -1,7 +1,7 @@
-// Saves a leader from handling each scribe's `appendReply` in JavaScript. A reply that only reports a higher durable
-// index cannot commit anything until a quorum of scribes has reported it. So the leader's addon (addon/addon_links.cc)
-// holds such a reply back, with one HeldReply for each scribe's connection, and a newer reply replaces it. To the
-// protocol, this looks like a delayed or lost message, which it tolerates (R15).
+// Saves a leader from handling every `appendReply` message from the scribes in JavaScript. A reply that only reports a
+// higher durable index cannot commit anything until a quorum of scribes has reached that index. So the leader's addon
+// (addon/addon_links.cc) holds such a reply back, in one HeldReply for each scribe's connection. A newer reply replaces
+// the held reply. To the protocol, this looks like a delayed or lost message, which it tolerates (R15).
 #ifndef SCRIPTORIUM_HELD_REPLY_H_
 #define SCRIPTORIUM_HELD_REPLY_H_
 
@@ -15,8 +15,8 @@ namespace scriptorium {
 
 class HeldReply {
  public:
-  // Holds `frame` back if it is a reply that differs from the previous reply only in a higher durable index and in the
-  // duration of its sync. Otherwise returns false, and the caller must deliver the frame.
+  // Holds `frame` back and returns true if it repeats the previous reply with a higher durable index. The reported sync
+  // duration may differ too. For any other frame, returns false, and the caller must deliver the frame.
   bool Hold(std::span<const uint8_t> frame, double now_millis) {
     using namespace layout::reply;
     const auto is_same = [&](size_t from, size_t to) { return std::equal(&frame[from], &frame[to], &last_[from]); };
@@ -27,7 +27,8 @@ class HeldReply {
     is_held_ = true;
     return true;
   }
-  // Remembers a frame that the caller delivers at once, to compare later replies with it. Release a held reply first.
+  // Records a frame that the caller delivers without holding it, so that Hold() can compare later replies with it. The
+  // caller must first release any held reply.
   void Pass(std::span<const uint8_t> frame) {
     SCRIPTORIUM_ASSERT(!is_held_, "no frame overtakes a held reply");
     if (IsReply(frame)) std::copy(frame.begin(), frame.end(), last_.begin());

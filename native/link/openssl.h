@@ -1,5 +1,5 @@
-// The functions of OpenSSL 3 that tls.cc needs, looked up in the running process. Its types are opaque, so no header of
-// OpenSSL is needed, and the constants below are part of its stable binary interface.
+// The functions of OpenSSL 3 that tls.cc needs, looked up in the running process. No OpenSSL header is needed, because
+// OpenSSL's types are opaque, and the constants below are part of its stable binary interface.
 #ifndef SCRIPTORIUM_OPENSSL_H_
 #define SCRIPTORIUM_OPENSSL_H_
 

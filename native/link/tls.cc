@@ -13,15 +13,15 @@ namespace {
 
 constexpr size_t kTlsRecordBytes = 16 << 10;
 
-// Returns the table of OpenSSL functions. It is never destroyed, because other threads run while the process exits.
+// Returns the table of OpenSSL functions. It is never destroyed, because other threads may still use it during exit.
 const OpenSsl& Ssl() {
   static const OpenSsl* const library = new OpenSsl();
   return *library;
 }
 
-// OpenSSL frees its global state when the process exits, even while other threads use it. So threads hold this mutex
-// shared while they use a session, and an exit handler locks it for good. Exit handlers run in reverse order of
-// registration, so this handler runs before OpenSSL's.
+// OpenSSL frees its global state when the process exits, even while other threads use that state. To prevent this, a
+// thread takes a shared lock on this mutex while it uses a session, and our exit handler takes the exclusive lock and
+// never releases it. Exit handlers run in reverse order of registration, so ours runs before OpenSSL's.
 std::shared_mutex& ExitMutex() {
   static std::shared_mutex* const mutex = [] {
     std::atexit([] { ExitMutex().lock(); });
@@ -30,7 +30,8 @@ std::shared_mutex& ExitMutex() {
   return *mutex;
 }
 
-// Returns the reason for OpenSSL's last failure on this thread. Clears the error queue, which Node.js reads too.
+// Returns the reason for OpenSSL's last failure on this thread. Also clears the thread's OpenSSL error queue, because
+// Node.js reads the same queue.
 std::string TakeTlsError() {
   const char* reason = Ssl().ERR_reason_error_string(Ssl().ERR_peek_error());
   Ssl().ERR_clear_error();
@@ -65,7 +66,8 @@ const void* QueueMethod() {
   return method;
 }
 
-// Calls `use` with each certificate of a PEM text and its position. Returns false if there is none, or `use` fails.
+// Calls `use(certificate, position)` for each certificate in the PEM `text`. Returns false if the text contains no
+// certificate, or if `use` returns false.
 template <typename Use>
 bool UseCertificates(const std::string& text, Use use) {
   void* bio = Ssl().BIO_new_mem_buf(text.data(), static_cast<int>(text.size()));
@@ -77,7 +79,7 @@ bool UseCertificates(const std::string& text, Use use) {
   }
   Ssl().BIO_free(bio);
   if (!is_used || count == 0) return false;
-  Ssl().ERR_clear_error();  // The end of the text counts as an error.
+  Ssl().ERR_clear_error();  // OpenSSL has queued an error for reaching the end of the text.
   return true;
 }
 
@@ -120,7 +122,7 @@ Result<std::unique_ptr<TlsContext>> TlsContext::Make(const std::string& key, con
   const auto trust = [&](void* certificate, int) {
     return Ssl().X509_STORE_add_cert(Ssl().SSL_CTX_get_cert_store(context), certificate) == 1;
   };
-  // Issue no session tickets. Then no session can be resumed, and the peer presents its certificate every time.
+  // Issue no session tickets, so that no session can be resumed and the peer must present its certificate every time.
   const bool is_ready = Ssl().SSL_CTX_ctrl(context, OpenSsl::kSetMinVersion, OpenSsl::kTls13, nullptr) == 1 &&
                         Ssl().SSL_CTX_set_num_tickets(context, 0) == 1 && UseCertificates(certificates, show) &&
                         UseKey(context, key) && UseCertificates(authorities, trust);

@@ -1,6 +1,6 @@
 // TLS 1.3 for the connections that the addon reads and writes itself. It uses the OpenSSL that Node.js has already
-// loaded, so the addon links and ships no TLS library. A session only encrypts and decrypts bytes in memory. Its user
-// does the I/O, and must check the peer's certificate.
+// loaded, so the addon neither links nor ships a TLS library. A TlsSession only encrypts and decrypts bytes in memory.
+// The code that owns the session must do the I/O and check the peer's certificate.
 #ifndef SCRIPTORIUM_TLS_H_
 #define SCRIPTORIUM_TLS_H_
 
@@ -14,13 +14,14 @@
 
 namespace scriptorium {
 
-// Returns why TLS is unavailable in this process, or an empty string. Use the rest of this file only if it is empty.
+// Returns why TLS is unavailable in this process, or an empty string if it is available. The classes below may be used
+// only if TLS is available.
 const std::string& WhyNoTls();
 
-// A key, its certificates and the trusted authorities. Sessions that were made from it may outlive it.
+// A private key, its certificates and the trusted certificate authorities. A TlsSession may outlive its context.
 class TlsContext {
  public:
-  // All three are PEM texts. Returns BAD_OPTION with OpenSSL's reason if they cannot be used.
+  // Creates a context from three PEM texts. Returns BAD_OPTION with OpenSSL's reason if they cannot be used.
   static Result<std::unique_ptr<TlsContext>> Make(const std::string& key, const std::string& certificates,
                                                   const std::string& authorities);
   TlsContext(const TlsContext&) = delete;
@@ -43,7 +44,7 @@ class TlsSession {
   };
   enum class State : uint8_t { kOpen, kEnded, kFailed };
 
-  // Returns null if memory is lacking.
+  // Creates a session. Returns null if the process is out of memory.
   static std::unique_ptr<TlsSession> Make(const TlsContext& context, const Options& options);
   TlsSession(const TlsSession&) = delete;
   TlsSession& operator=(const TlsSession&) = delete;
@@ -54,8 +55,8 @@ class TlsSession {
   ByteQueue& output() { return output_; }
   // Consumes input(): continues the handshake, and adds the content of each complete TLS record to `plain`.
   State Decrypt(ByteQueue& plain);
-  // Encrypts `head` and then `rest` into output(). `head` must not exceed 16 KiB. Returns false on a failure, or if the
-  // handshake has not finished.
+  // Encrypts the concatenation of `head` and `rest` into output(). `head` must not exceed 16 KiB. Returns false on a
+  // failure, or if the handshake has not finished.
   bool Encrypt(std::span<const uint8_t> head, std::span<const uint8_t> rest);
 
   bool is_established() const { return is_established_; }

@@ -16,8 +16,8 @@ enum class Opcode : uint8_t { kContinuation = 0, kText = 1, kBinary = 2, kClose 
 
 inline constexpr uint16_t kCloseProtocolError = 1002;
 
-// The header of an unfragmented frame. A client must mask its frames, but masking protects only against scripts in
-// browsers. So the mask is zero, which leaves the payload unchanged.
+// The header of an unfragmented frame. The RFC requires a client to XOR its payload with a mask, but that protects only
+// against scripts in browsers. This class therefore writes a mask of zero, which leaves the payload unchanged.
 class FrameHeader {
  public:
   FrameHeader(Opcode opcode, size_t payload_bytes, bool is_masked);
@@ -28,13 +28,13 @@ class FrameHeader {
   size_t size_;
 };
 
-// Reads the frames of one connection. Its memory grows with the bytes that have arrived, never with a declared length.
-// It copies no message that was sent as one frame. Not thread-safe.
+// Reads the frames of one connection. It allocates memory only for bytes that have arrived, never for the length that a
+// frame header declares. It copies a message only if the message is fragmented. Not thread-safe.
 class FrameReader {
  public:
   enum class Kind : uint8_t { kNone, kMessage, kPing, kPong, kClose, kViolation };
-  // A message, a control frame or a violation of the protocol. For kClose and kViolation, `code` is the close code and
-  // `bytes` is the reason. Nothing is read after either.
+  // A message, a control frame or a protocol violation. For kClose and kViolation, `code` is the close code and `bytes`
+  // is the reason. The reader stops after an item of these two kinds.
   struct Item {
     Kind kind = Kind::kNone;
     uint16_t code = 0;
@@ -45,9 +45,9 @@ class FrameReader {
   FrameReader(bool is_masked, size_t max_message_bytes, size_t first_capacity = 1 << 20)
       : is_masked_(is_masked), max_message_bytes_(max_message_bytes), input_(first_capacity), parts_(first_capacity) {}
 
-  // The queue to which the caller adds received bytes. Add none between a Peek() that has found an item and its Pop().
+  // The queue to which the caller adds received bytes. After Peek() has found an item, do not add bytes until Pop().
   ByteQueue& input() { return input_; }
-  // Returns the next item, and keeps returning it until Pop(). So one thread can leave an item for another to handle.
+  // Returns the next item, and keeps returning it until Pop(). This lets a thread leave an item to another thread.
   const Item& Peek();
   void Pop();
   // True if part of a message has arrived. Valid only after a Peek() that has found no item.
@@ -64,7 +64,7 @@ class FrameReader {
   ByteQueue input_;
   ByteQueue parts_;  // The fragments of a message so far.
   Item item_;
-  size_t item_frame_bytes_ = 0;  // How much of `input_` belongs to `item_`; 0 if it lies in `parts_`.
+  size_t item_frame_bytes_ = 0;  // How many bytes of `input_` belong to `item_`; 0 if the item is in `parts_`.
   bool is_fragmented_ = false;
   bool awaits_payload_ = false;
   bool has_ended_ = false;  // True after a close frame or a violation.

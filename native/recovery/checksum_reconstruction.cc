@@ -11,7 +11,7 @@
 namespace scriptorium {
 namespace {
 
-// The journal has at most 64 blocks in flight. So a block's `durable_through` is at most this far below its sequence.
+// The journal has at most 64 blocks in flight, so every block header has `sequence - durable_through <= kMaxLag`.
 constexpr uint64_t kMaxLag = 64;
 
 // Returns the checksum of two concatenated pieces of data, given the checksum of each and the length of the second.
@@ -76,8 +76,8 @@ Result<LaterBlocks> FindLaterBlocks(SegmentScanner& scanner, uint32_t offset, ui
   return found;
 }
 
-// Rebuilds the lost header of the block at the start of `bytes` from the block's records. `next_crc` is the checksum of
-// the lost header, as the next block stores it. Returns nothing unless the rebuilt header has exactly this checksum.
+// Rebuilds the lost header of a block from the block's records. The block begins at the start of `bytes`. `next_crc` is
+// the checksum of the lost header, taken from the next block. Returns nothing unless the rebuilt header matches it.
 std::optional<BlockHeader> RebuildHeader(std::span<const uint8_t> bytes, uint32_t next_crc,
                                          const ExpectedBlock& expected, uint32_t offset, const SegmentHeader& segment,
                                          const PriorContent& prior, std::vector<uint32_t>* damaged) {
@@ -114,7 +114,8 @@ std::optional<BlockHeader> RebuildHeader(std::span<const uint8_t> bytes, uint32_
   return std::nullopt;
 }
 
-// Accepts a block with a valid header and an invalid content if checksums show that only batch contents are damaged.
+// Verifies a block whose header is valid but whose content fails its checksum. Returns the block if the damage is
+// confined to the contents of batches, and nothing otherwise.
 Result<std::optional<VerifiedBlock>> VerifyContent(SegmentScanner& scanner, const BlockHeader& header,
                                                    std::optional<uint64_t> first_ordinal) {
   Result<std::span<const uint8_t>> block = scanner.View(header.offset, header.block_bytes);
@@ -171,7 +172,7 @@ Result<std::optional<VerifiedBlock>> VerifyBlock(SegmentScanner& scanner, uint32
   Result<LaterBlocks> later = FindLaterBlocks(scanner, offset, expected.sequence);
   if (!later.ok()) return later.status();
   const bool follows = successor && successor->sequence == expected.sequence + 1;
-  // The next segment continues without this block, so an earlier recovery dropped the block as torn.
+  // If the next segment does not continue directly after this block, an earlier recovery dropped the block as torn.
   if (!later.value().durable && successor && !follows) return unverified;
   std::optional<BlockHeader> next = later.value().next;
   if (!next && follows) next = successor;

@@ -1,12 +1,12 @@
 // Verifies the content of damaged blocks, so that one damaged batch does not make the whole journal unusable (R29).
 //
 // A block has one checksum over all its records. If that checksum fails, recovery cannot trust any record in the block,
-// not even a vote. But the header of each batch stores a checksum of the batch's own content. From these, the block's
-// checksum can be calculated as if all batch contents were intact. If the result equals the stored checksum, everything
-// else in the block is verified, and only the damaged batches need repair.
+// not even a vote. But the header of each batch stores a checksum of the batch's own content. From those batch
+// checksums, recovery can calculate the checksum that the block would have if all batch contents were intact. If the
+// result equals the block's stored checksum, the rest of the block is correct, and only damaged batches need repair.
 //
-// If the header of a block is lost, it is rebuilt from the block's records. The next block stores the checksum of that
-// header, which verifies the result.
+// If the header of a block is lost, it is rebuilt from the block's records. Each block stores the checksum of the
+// previous block's header, so the following block verifies the rebuilt header.
 #ifndef SCRIPTORIUM_CHECKSUM_RECONSTRUCTION_H_
 #define SCRIPTORIUM_CHECKSUM_RECONSTRUCTION_H_
 
@@ -35,8 +35,8 @@ struct ExpectedBlock {
 };
 
 // Returns the damaged block at `offset` if checksums show that only the content of batches is damaged. Returns nothing
-// if they do not, or if a crash may have left the block partly written. `prior` describes the file's old content.
-// `successor` is the header of the first block in the next segment, if there is one.
+// if other parts may be damaged too, or if a crash may have left the block partly written. `prior` describes what the
+// file held before it became this segment. `successor` is the header of the next segment's first block, if any.
 Result<std::optional<VerifiedBlock>> VerifyBlock(SegmentScanner& scanner, uint32_t offset,
                                                  const ExpectedBlock& expected, const PriorContent& prior,
                                                  const std::optional<BlockHeader>& successor);

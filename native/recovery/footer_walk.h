@@ -11,11 +11,12 @@
 
 namespace scriptorium {
 
-// Reads the trailer: the last part of a segment, which says where the footer is. Returns false if it is invalid.
+// Reads the trailer: the last part of a segment, which says where the footer is. Returns false if the trailer is
+// invalid.
 Result<bool> ReadTrailer(SegmentScanner& scanner, Trailer* trailer);
 
-// Calls `visit` for each record that the footer lists. Returns false if the footer is invalid, which may show only
-// after some records were visited. The caller must then disregard these records, and read the segment's blocks instead.
+// Calls `visit` for each record that the footer lists. Returns false if the footer is invalid. That may be detected
+// only after some records were visited. The caller must then disregard those records, and read the segment's blocks.
 Result<bool> WalkFooter(SegmentScanner& scanner, const Trailer& trailer,
                         const std::function<Status(const FooterEntry&)>& visit);
 

@@ -31,7 +31,7 @@ Status AwaitLateWrites(FileSystem& files, const std::string& directory) {
       if (!written.value()) break;
       if (++polls == kPolls) {
         return Status(Code::kStillWritten,
-                      path + ": writes of a process that has exited are still on their way to the disk");
+                      path + ": a process that has exited still has disk writes in progress on this file");
       }
       std::this_thread::sleep_for(kBetweenPolls);
     }

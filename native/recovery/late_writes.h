@@ -1,7 +1,9 @@
-// Detects disk writes that outlive their process. When a process with io_uring writes is killed, its directory lock is
-// free at once, but its writes may land seconds later, over data that the next process has acknowledged. An fsync does
-// not help, because it covers only writes that have landed. But the kernel keeps a file locked until all writes to the
-// file have ended. So the next process checks the locks of all segments (file_posix.cc) before it reads anything.
+// Detects disk writes that outlive their process. When a process is killed, its lock on the journal's directory is
+// released immediately. But its io_uring writes may reach the disk seconds later, and overwrite data that the next
+// process has already acknowledged. An fsync in the next process does not help, because it covers only finished writes.
+//
+// So a process takes a lock on each file that it opens for direct writes (file_posix.cc), and the kernel keeps that
+// lock until the writes have ended. The next process checks the locks of all segments before it reads anything.
 #ifndef SCRIPTORIUM_LATE_WRITES_H_
 #define SCRIPTORIUM_LATE_WRITES_H_
 
@@ -11,7 +13,7 @@
 
 namespace scriptorium {
 
-// Waits up to 100 ms for the writes of an earlier process. Returns STILL_WRITTEN if some have not ended: try again.
+// Waits up to 100 ms for the writes of an earlier process to end. On STILL_WRITTEN, the caller should try again later.
 Status AwaitLateWrites(FileSystem& files, const std::string& directory);
 
 }  // namespace scriptorium

@@ -30,8 +30,8 @@ class Recovery {
         set_(files, directory, identity, options.direct) {}
 
   Status Run() {
-    // Read the superblock, which names a durable block, before the segments. If another process is writing, a
-    // superblock that is read later could name a block that was not there yet, and that block would seem lost.
+    // The superblock names a block that is known to be durable. Read it before the segments, because another process
+    // may be writing. If it were read last, it could name a block written after the scan, which would then seem lost.
     Result<std::optional<Superblock>> superblock = ReadSuperblock(files_, directory_);
     if (!superblock.ok()) return superblock.status();
     if (superblock.value() && superblock.value()->identity.storage_uuid == identity_.storage_uuid) {
@@ -90,8 +90,8 @@ class Recovery {
   bool open_ = false;                    // True if the segment with the last valid block can take more blocks.
 };
 
-// Finds the first segment to read. This is segment 1 if it still exists. Otherwise it is the oldest segment with a
-// complete base, the records that repeat the state of all sublogs. That state is then loaded into the index.
+// Finds the first segment to read. This is segment 1 if it still exists. Otherwise it is the oldest segment whose base
+// records are complete. Base records repeat the state of all sublogs, and that state is loaded into the index.
 Status Recovery::FindStart() {
   const std::vector<uint64_t>& numbers = set_.numbers();
   result_.report.segments = numbers.size();
@@ -145,7 +145,7 @@ Status Recovery::Walk() {
   return Status();
 }
 
-// Records that the valid blocks now end at `offset` of this segment, and closes the files of earlier segments.
+// Notes that the valid blocks now end at `offset` in `segments_[at]`, and closes the files of earlier segments.
 void Recovery::MoveTo(size_t at, uint32_t offset) {
   SCRIPTORIUM_ASSERT(at >= current_ && at < segments_.size(), "recovery moves forward through opened segments");
   for (size_t before = current_; before < at; ++before) segments_[before].file.reset();
@@ -197,8 +197,8 @@ Result<bool> Recovery::WalkByFooter(size_t at) {
   return true;
 }
 
-// Applies the blocks of a segment in order. Stops at the first block that is neither valid nor verifiable by checksum
-// reconstruction. CheckTail() later decides what the data from there on means.
+// Applies the blocks of a segment in order. Stops at the first invalid block that VerifyDamaged() cannot verify.
+// CheckTail() later decides whether the remaining data is a torn write or corruption.
 Status Recovery::WalkBlocks(size_t at) {
   SegmentScanner scanner = Scanner(at);
   SegmentWalk walk(segments_[at].header, NextSequence(), result_.next_ordinal, result_.previous_crc);
@@ -240,7 +240,7 @@ Result<bool> Recovery::Continues(size_t at, SegmentScanner& scanner, uint32_t of
   // In a valid journal, no block has a lower sequence number than the blocks of earlier segments.
   if (found->header.sequence < NextSequence() && at > current_) {
     return Status::At(Code::kCorrupt, scanner.file().path(), offset,
-                      "holds block " + std::to_string(found->header.sequence) + ", which another segment holds too");
+                      "holds block " + std::to_string(found->header.sequence) + ", which is also in another segment");
   }
   return false;
 }
@@ -255,7 +255,8 @@ Status Recovery::ApplyBlock(size_t at, SegmentScanner& scanner, const Found& fou
     ++result_.next_ordinal;
     ++report.records;
     if (HoldsBatch(record.type)) ++report.batches;
-    // Seal, base and footer records only repeat what earlier records say. A block with no others can be lost safely.
+    // Seal, base and footer records only repeat earlier information. A block is `sealed` if it has only such records,
+    // because losing it would lose no data.
     sealed = sealed && (record.type == RecordType::kSeal || record.type == RecordType::kBase ||
                         record.type == RecordType::kFooter);
     return walk->Take(record, block, &result_.index);
@@ -276,7 +277,8 @@ Status Recovery::ApplyBlock(size_t at, SegmentScanner& scanner, const Found& fou
   return Status();
 }
 
-// Tries checksum reconstruction on the invalid block at `offset`. Returns nothing if the block cannot be verified.
+// Tries to verify the invalid block at `offset` except for the contents of its damaged batches, so that the block can
+// be kept (checksum_reconstruction.h). Returns nothing if the block cannot be verified.
 Result<std::optional<VerifiedBlock>> Recovery::VerifyDamaged(size_t at, SegmentScanner& scanner, uint32_t offset) {
   Result<PriorContent> prior = LoadPriorContent(*segments_[at].file, segments_[at].header);
   if (!prior.ok()) return prior.status();
@@ -286,7 +288,7 @@ Result<std::optional<VerifiedBlock>> Recovery::VerifyDamaged(size_t at, SegmentS
   return VerifyBlock(scanner, offset, expected, prior.value(), successor.value());
 }
 
-// Marks the damaged batches of a reconstructed block in the index, so that they can be repaired later.
+// Marks the damaged batches of a block from VerifyDamaged() in the index, so that they can be repaired later.
 void Recovery::MarkDamaged(size_t at, const VerifiedBlock& verified) {
   ++result_.report.damaged_blocks;
   if (verified.rebuilt) ++result_.report.rebuilt_blocks;
@@ -319,8 +321,8 @@ Status Recovery::EndSegment(size_t at, const SegmentWalk& walk) {
   return Status();
 }
 
-// Returns CORRUPT if needed data is missing. A release record must account for each deleted segment, and every entry of
-// every sublog must be in a segment that remains.
+// Returns CORRUPT if needed data is missing. Each deleted segment must be covered by a release record, which says that
+// the segments below some number are no longer needed. Every entry of every sublog must be in a remaining segment.
 Status Recovery::CheckComplete() {
   const uint64_t lowest = set_.numbers().front();
   if (start_ > 1 && result_.released < start_) {
@@ -333,7 +335,7 @@ Status Recovery::CheckComplete() {
   for (const auto& [sublog, log] : result_.index.sublogs()) {
     for (size_t at = 0; at < log.batches().size(); ++at) {
       if (!log.batches()[at].hole()) continue;
-      return Status(Code::kCorrupt, directory_ + ": no segment has index " +
+      return Status(Code::kCorrupt, directory_ + ": no segment has the entries " +
                                         std::to_string(log.batches()[at].first_index) + " to " +
                                         std::to_string(log.LastIndexOf(at)) + " of sublog " + std::to_string(sublog));
     }
@@ -356,8 +358,8 @@ Status Recovery::CheckTail() {
     } else if (!status.ok()) {
       return status;
     }
-    // Continue in the next segment if this one is full, or was laid out for a smaller alignment than the disk needs. Do
-    // the same after a torn write, because its remains could later be mistaken for part of a new block.
+    // The next block goes to the next segment if this segment is full, or if its alignment is smaller than the disk
+    // needs. The same applies after a torn write, whose remains could otherwise be mistaken for part of a new block.
     const bool full = at == current_ && result_.report.blocks > 0 && !open_;
     if (!untouched || full || header.alignment < options_.alignment) {
       result_.report.torn = result_.report.torn || !untouched;
@@ -379,9 +381,9 @@ bool Recovery::HasArrived(size_t at, uint32_t offset) {
   return continues.ok() && continues.value();
 }
 
-// Returns true if another process has meanwhile written the block that recovery found missing. Call this only after
-// CheckTail() has failed. If that check saw evidence that the block was durable, the write has ended by now, so a block
-// that is still invalid is really damaged.
+// Returns true if another process has written the missing block since recovery looked for it. Call this only after
+// CheckTail() has failed. The order matters: if CheckTail() saw evidence that the block was durable, the block's write
+// has finished by now. A block that is still invalid is therefore really damaged.
 bool Recovery::HasGrown() {
   for (size_t at = current_; at < segments_.size(); ++at) {
     if (HasArrived(at, at == current_ ? offset_ : segments_[at].header.blocks_begin())) return true;
@@ -394,15 +396,15 @@ Status Recovery::CheckAgainstSuperblock() const {
   const RecoveryReport& report = result_.report;
   if (report.last_sequence >= result_.superblock_sequence.value_or(0)) return Status();
   const std::string durable = "block " + std::to_string(*result_.superblock_sequence) +
-                              " was durable, and the log ends with block " + std::to_string(report.last_sequence);
+                              " was durable, but the log ends with block " + std::to_string(report.last_sequence);
   if (report.finished) return Status(Code::kCorrupt, set_.PathOf(report.end.segment + 1) + ": is missing: " + durable);
   return Status::At(Code::kCorrupt, set_.PathOf(report.end.segment), report.end.offset,
-                    durable + "; a later segment is missing, or this is an older copy");
+                    durable + "; a later segment is missing, or this file was replaced by an older copy");
 }
 
-// Scans a segment from the offset `from` on, which lies after the last valid block. Sets `untouched` if nothing was
-// written there. Returns CORRUPT if a block there records that the missing block was durable, and UNCERTAIN_TAIL if the
-// missing block may have been durable.
+// Scans a segment from the offset `from`, which lies after the last valid block. Sets `untouched` if nothing was
+// written there. The "missing block" is the block that should follow the last valid one. Returns CORRUPT if a later
+// block says that the missing block was durable, and UNCERTAIN_TAIL if the missing block may have been durable.
 Status Recovery::CheckSegment(size_t at, uint32_t from, bool* untouched) {
   SegmentScanner scanner = Scanner(at);
   const SegmentHeader& header = segments_[at].header;
@@ -440,11 +442,12 @@ Status Recovery::ClassifyInvalidBlock(SegmentScanner& scanner, const PriorConten
   const Status uncertain =
       Status::At(Code::kUncertainTail, scanner.file().path(), offset,
                  "block " + std::to_string(NextSequence()) +
-                     " was written whole and fails its checksum; it is unknown whether the block was acknowledged");
+                     " was fully written but fails its checksum; it is unknown whether the block was acknowledged");
   if (found.value().kind == Found::Kind::kNothing) {
     Result<std::span<const uint8_t>> sector = scanner.View(offset, kSectorBytes);
     if (!sector.ok()) return sector.status();
-    // A block header from before the file was reused shows that nothing was written here since.
+    // Segment files are reused, each time with a new nonce. A block header with another nonce is left over from an
+    // earlier use, so this sector has not been written since.
     BlockHeader earlier;
     const bool old = ParseBlockHeader(sector.value().data(), &earlier) && earlier.nonce != scanner.header().nonce;
     return old || prior.Unwritten(sector.value().data(), offset) ? Status() : uncertain;
@@ -455,7 +458,8 @@ Status Recovery::ClassifyInvalidBlock(SegmentScanner& scanner, const PriorConten
   return found.value().kind == Found::Kind::kDamagedContent && unwritten_sectors ? Status() : uncertain;
 }
 
-// Asserts what the journal relies on in a successful result. The earlier steps refuse any disk that would violate it.
+// Asserts the properties of a successful result that the journal relies on. Bad data on the disk cannot trigger these
+// assertions, because the earlier steps return an error for it.
 void Recovery::AssertResult() const {
   const std::vector<SegmentHeader>& segments = result_.segments;
   SCRIPTORIUM_ASSERT(!segments.empty(), "a recovered journal has a segment");

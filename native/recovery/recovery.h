@@ -3,35 +3,37 @@
 // so a crash during recovery is harmless. format/block.h introduces segments, blocks and records.
 //
 // The other files of this folder list the segment files (segment_set.h), read their blocks (segment_scanner.h), and
-// apply their records (segment_walk.h, footer_walk.h). late_writes.h waits for a killed process's writes beforehand.
+// apply their records (segment_walk.h, footer_walk.h). Before recovery begins, late_writes.h waits for any writes that
+// a killed process has left in flight.
 //
-// Normal case. Recovery reads all blocks in order. It checks their checksums, and that each block belongs at its place
-// and follows the previous block. Each record passes the same checks as when it was appended (index/log_index.h).
+// Normal case. Recovery reads all blocks in order. It checks that each block has valid checksums, is in the right place
+// and follows the previous block. Each record must pass the same checks as when it was appended (index/log_index.h).
 // Finally, recovery calls fsync, so that a power failure cannot remove data that it has read (R30).
 //
-// Invalid blocks. Each block says which earlier blocks were durable. If the block with the next expected number, s, is
-// missing or invalid, there are three cases (R29):
+// Invalid blocks. Each block says which earlier blocks were durable when it was written. Let s be the block that
+// recovery expects next. If s is missing or invalid, there are three cases (R29):
 //   torn       Some sectors of s still have their old content, and no later block says that s was durable. So a crash
 //              interrupted the write, and s was never acknowledged. Recovery drops s and the later blocks, which were
 //              being written at the same time. The journal continues in the next unused segment, so that dropped data
 //              cannot return to the log.
-//   corrupt    A later block says that s was durable, so the disk has lost or damaged s. If checksums still verify all
-//              of s except some batch contents (checksum_reconstruction.h), recovery keeps s and marks those batches as
-//              damaged. Otherwise recovery refuses the directory and names file and offset.
+//   corrupt    A later block says that s was durable, so the disk has lost or damaged s. If the checksums prove that
+//              only the contents of some batches are affected (checksum_reconstruction.h), recovery keeps s and marks
+//              those batches as damaged. Otherwise recovery refuses the directory, and reports the file and offset.
 //   uncertain  All sectors of s were written, but no later block says that s was durable. So s was damaged after the
-//              write, and may have been acknowledged. Recovery keeps s if its content is verified as above, and else
-//              refuses the directory.
+//              write, and may have been acknowledged. Recovery keeps s if the checksums verify its content, as for a
+//              corrupt block. Otherwise recovery refuses the directory.
 // An invalid block is read again before it is classified, because one bad read is not conclusive.
 //
 // Full segments. A segment begins with the state of every sublog in the journal at that time (the base). A full
 // segment ends with a list of its records (footer.h). If this list is valid, recovery reads only the list.
 //
-// Deleted segments. Compaction copies the needed entries of old segments to the end of the journal. The base of the
-// first remaining segment lists these entries without their content. Each listed entry must have a copy in a later
-// block, or be dropped by a later truncation. Otherwise a batch is lost, and recovery refuses the directory.
+// Deleted segments. Compaction copies the entries that are still needed from old segments to the end of the journal,
+// and the old segments are then deleted. The base of the first remaining segment lists these entries without their
+// content. Each listed entry must have a copy in a later block, or be dropped by a later truncation. Otherwise a batch
+// is lost, and recovery refuses the directory.
 //
-// The newest segments. If the newest segment is missing, empty or an old copy, the rest looks like a complete log. The
-// superblock (format/superblock.h) reveals the loss, because it names a later durable block.
+// The newest segment. If this segment is missing, empty or an outdated copy, the remaining data looks like a complete
+// log. The superblock (format/superblock.h) reveals the loss, because it names a durable block that is not there.
 #ifndef SCRIPTORIUM_RECOVERY_H_
 #define SCRIPTORIUM_RECOVERY_H_
 
@@ -62,7 +64,7 @@ struct RecoveryReport {
   uint64_t torn_bytes = 0;      // Bytes from the end of the last valid block to the last byte written.
   uint64_t dropped_blocks = 0;  // Number of blocks that were dropped because an earlier block is invalid.
   bool sealed = false;  // True if the last block only repeats what earlier blocks say, so that losing it is harmless.
-  uint64_t damaged_blocks = 0;      // Number of damaged blocks kept because checksums show which data is still intact.
+  uint64_t damaged_blocks = 0;      // Number of damaged blocks that were kept, as checksums show which data is intact.
   uint64_t rebuilt_blocks = 0;      // Number of damaged blocks whose lost header was rebuilt from their records.
   uint64_t header_copies_used = 0;  // Number of segments whose first header copy was damaged.
   uint64_t footers = 0;             // Number of segments of which only the footer was read.
@@ -81,9 +83,10 @@ struct RecoveryOptions {
   // Set this if another process may be writing to the journal. Recovery then reads an invalid block once more before it
   // reports damage, because the block may just have been in the middle of its write.
   bool beside_writer = false;
-  // Ignores all data after this position, to find out what would remain if it were removed (offline_repair.h).
+  // If set, recovery ignores all data after this position. This shows what would remain if that data were removed
+  // (offline_repair.h).
   std::optional<Position> end_at;
-  // If set, called for each accepted block, except in segments of which only the footer is read.
+  // If set, called for each accepted block. It is not called for a segment if recovery reads only the footer.
   std::function<void(const BlockSummary&)> on_block;
 };
 
@@ -94,11 +97,11 @@ struct Recovered {
   // Position of the next block to write. Its segment may not exist yet, and the offset is then 0.
   Position resume;
   SegmentProgress progress;  // What the writer needs in order to finish the last segment that was read block by block.
-  std::vector<uint64_t> based;                  // Segments that begin with the state of all sublogs.
+  std::vector<uint64_t> based;                  // Numbers of the segments that begin with a base (see above).
   std::optional<uint64_t> superblock_sequence;  // The block that the superblock records as durable, if there is one.
-  uint64_t released = 0;                        // Segments below this number are no longer needed.
-  std::vector<Trailer> missing_trailers;        // Trailers that full segments lack. The journal writes them later.
-  std::vector<uint64_t> dead;                   // Numbers of old segments that are no longer needed.
+  uint64_t released = 0;                        // The journal has recorded that it needs no segment below this number.
+  std::vector<Trailer> missing_trailers;        // Trailers missing from full segments. The journal writes them later.
+  std::vector<uint64_t> dead;                   // Numbers of leftover segment files that precede the recovered log.
   std::vector<uint64_t> free_segments;          // Numbers of free segments, which can become new segments.
   uint32_t previous_crc = 0;  // Header checksum of the last valid block, which the next block must repeat.
   uint64_t next_ordinal = 1;  // Ordinal of the next record to write.

@@ -1,4 +1,5 @@
-// Reads the blocks of a segment file through a buffer, the "window" (segment_scanner.h).
+// Implements SegmentScanner (segment_scanner.h), with which recovery and the repair tools read the blocks of a segment
+// file. The scanner buffers a range of the file, called the window.
 #include "recovery/segment_scanner.h"
 
 #include <algorithm>

@@ -1,5 +1,6 @@
 // Reads the blocks of one segment file for recovery and for the repair tools. The scanner reads large pieces into a
-// buffer, so it is fastest from front to back. Returned bytes lie in that buffer, and are valid until the next call.
+// buffer, so it is fastest when the file is read from front to back. The bytes that a method returns point into that
+// buffer, and are valid only until the next call.
 #ifndef SCRIPTORIUM_SEGMENT_SCANNER_H_
 #define SCRIPTORIUM_SEGMENT_SCANNER_H_
 
@@ -37,11 +38,13 @@ class SegmentScanner {
         alignment_(std::max(alignment, header.alignment)),
         window_(std::min<uint64_t>(window_bytes, header.segment_bytes), alignment_) {}
 
-  // Looks for a block of this segment at `offset`. The caller must check the block's sequence and checksum chain.
+  // Looks for a block of this segment at `offset`. The caller must check that the block follows the previous block, by
+  // its `sequence` and `previous_crc`.
   Result<Found> BlockAt(uint32_t offset);
   // Decodes the block header at `offset`. Returns false unless it is valid and was written for this segment and offset.
   Result<bool> HeaderAt(uint32_t offset, BlockHeader* header);
-  // Returns a range of the file's bytes. Returns CORRUPT if the range leaves the segment or is larger than any block.
+  // Returns a range of the file's bytes. Returns CORRUPT if the range extends beyond the segment, or is longer than the
+  // largest possible block.
   Result<std::span<const uint8_t>> View(uint32_t offset, uint32_t bytes);
   // Discards the buffer, so that the next call reads from the disk again. This lets a caller rule out a faulty read.
   void Forget() { window_bytes_ = 0; }

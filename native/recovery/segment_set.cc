@@ -18,7 +18,7 @@ Status SegmentSet::List() {
   std::sort(free_segments_.begin(), free_segments_.end());
   if (numbers_.empty()) return Status(Code::kCorrupt, PathOf(1) + ": this segment is missing");
   if (numbers_.back() > UINT32_MAX || numbers_.front() == 0) {
-    return Status(Code::kCorrupt, directory_ + ": the name of a segment file has an impossible number");
+    return Status(Code::kCorrupt, directory_ + ": the name of a segment file has a number that is out of range");
   }
   size_t first = numbers_.size() - 1;
   while (first > 0 && numbers_[first - 1] + 1 == numbers_[first]) --first;
@@ -35,7 +35,7 @@ Result<OpenedSegment> SegmentSet::Open(uint64_t number) const {
   if (!size.ok()) return size.status();
   if (size.value() == 0 && number == numbers_.back() && number > 1) return OpenedSegment();
   if (size.value() < kMinSegmentBytes) {
-    return Status::At(Code::kCorrupt, path, size.value(), "the file ends here, shorter than any segment");
+    return Status::At(Code::kCorrupt, path, size.value(), "the file ends here, and is too short to be a segment");
   }
   Result<ReadSegmentHeader> header = LoadSegmentHeader(*file.value(), number, identity_);
   if (!header.ok()) return header.status();

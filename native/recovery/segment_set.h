@@ -1,6 +1,6 @@
-// Lists and opens the segment files of a directory for recovery. The segments in use have consecutive numbers. So the
-// set consists of the newest segment and all older ones down to the first gap. Files before a gap are left over from an
-// interrupted deletion. If they were in fact still needed, recovery notices that later.
+// Lists and opens the segment files of a directory for recovery. The segments in use have consecutive numbers, so the
+// set consists of the newest segment and all older ones down to the first gap. Files before a gap are assumed to be
+// left over from an interrupted deletion. If they were still needed, a later step of recovery reports corruption.
 #ifndef SCRIPTORIUM_SEGMENT_SET_H_
 #define SCRIPTORIUM_SEGMENT_SET_H_
 
@@ -27,8 +27,8 @@ class SegmentSet {
 
   // Lists the segment files of the directory. Returns CORRUPT if there is none.
   Status List();
-  // The segments after the last gap, and those before it. Given the files 1, 2, 5 and 6, numbers() returns 5 and 6, and
-  // left_over() returns 1 and 2.
+  // numbers() returns the segments after the last gap, and left_over() those before it. Given the files 1, 2, 5 and 6,
+  // numbers() returns 5 and 6, and left_over() returns 1 and 2.
   const std::vector<uint64_t>& numbers() const { return numbers_; }
   const std::vector<uint64_t>& left_over() const { return left_over_; }
   const std::vector<uint64_t>& free_segments() const { return free_segments_; }

@@ -1,4 +1,5 @@
-// Checks the order of the records in one segment, and applies them to the log index (segment_walk.h).
+// Used by recovery to check the order of the records in one segment, and to apply them to the log index. See
+// segment_walk.h.
 #include "recovery/segment_walk.h"
 
 #include "base/assert.h"
@@ -21,14 +22,15 @@ Status SegmentWalk::Take(const Record& record, Position block, LogIndex* index) 
     return status;
   }
   if (record.type == RecordType::kRelease) {
-    if (record.payload.size() != kReleaseBytes) return Status(Code::kCorrupt, "a release has the wrong length");
+    if (record.payload.size() != kReleaseBytes) return Status(Code::kCorrupt, "a release record has the wrong length");
     released_ = std::max(released_, Load<uint64_t>(record.payload.data()));
   }
   progress_.footer.Note(record.type, record.sublog, record.payload, block.offset + record.offset);
   return Status();
 }
 
-// Checks one record of the segment's base against the state that the earlier segments have built up in `index`.
+// Checks one of the base records with which the segment begins. They must agree with the state in `index`, which was
+// recovered from the earlier segments.
 Status SegmentWalk::TakeBase(const Record& record, LogIndex* index) {
   if (record.type != RecordType::kBase) return Status(Code::kCorrupt, "the base records of the segment are incomplete");
   if (base_ == Base::kNone) {
@@ -108,7 +110,7 @@ Result<std::optional<SegmentProgress>> AdoptBase(SegmentScanner& scanner, LogInd
       head = false;
       Result<BaseHead> read = DecodeBaseHead(record.payload);
       if (!read.ok()) return read.status();
-      if (read.value().sublogs > kMaxSublogs) return Status(Code::kCorrupt, "more sublogs than there can be");
+      if (read.value().sublogs > kMaxSublogs) return Status(Code::kCorrupt, "the base records list too many sublogs");
       left = read.value().sublogs;
       return Status();
     });

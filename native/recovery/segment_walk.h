@@ -30,8 +30,8 @@ class SegmentWalk {
   bool based() const { return base_ == Base::kWhole; }
   // True if the segment can take more records.
   bool open() const { return based() && footer_.empty(); }
-  // Returns the highest number in this segment's release records, or 0 if it has none. A release record says that all
-  // segments below its number may be deleted.
+  // Returns the highest segment number in this segment's release records, or 0 if there are no such records. A release
+  // record with the number N says that all segments below N may be deleted.
   uint64_t released() const { return released_; }
   const SegmentProgress& progress() const { return progress_; }
   // Returns the trailer that belongs at the segment's end. Returns nothing unless the segment has a complete footer
@@ -56,8 +56,9 @@ class SegmentWalk {
 
 class SegmentScanner;
 
-// Loads the base of a segment into an empty index, so that recovery can start there after older segments were deleted.
-// Returns the numbers of the segment's first block and record, or nothing if the base is incomplete or invalid.
+// Loads the base of a segment into an empty index, so that recovery can start at that segment after older segments were
+// deleted. Returns the sequence number of the segment's first block and the ordinal of its first record. Returns
+// nothing if the base is incomplete or invalid.
 Result<std::optional<SegmentProgress>> AdoptBase(SegmentScanner& scanner, LogIndex* index);
 
 }  // namespace scriptorium

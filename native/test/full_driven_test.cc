@@ -118,7 +118,7 @@ TEST("S27: a journal with batches waiting for space fails to close and to reopen
     Durable durable;
     const Status refused = Journal::Open(disk, Options(scratch, setting.mode, setting.driven_by), durable).status();
     CHECK_CODE(refused, Code::kNoSpace);
-    CHECK(refused.message().find("free space") != std::string::npos);
+    CHECK(refused.message().find("free some disk space") != std::string::npos);
     disk.SetFull(false);
     const auto journal = MustOpen(disk, scratch, setting, durable);
     CHECK(TailOf(*journal) >= kept && TailOf(*journal) < kTooMany);

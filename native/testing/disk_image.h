@@ -17,7 +17,7 @@
 
 namespace scriptorium {
 
-// The content of one file, stored in pages of 4096 bytes. A copy shares each page until one side writes to it.
+// The content of one file, stored in pages of 4096 bytes. Copies share each page until one of them writes to it.
 class PagedBytes {
  public:
   uint64_t size() const { return size_; }

@@ -40,7 +40,7 @@ Result<std::unique_ptr<File>> FaultFileSystem::Open(const std::string& path, Ope
   auto found = names_.find(path);
   if (mode == OpenMode::kCreateOrReplace) {
     if (fault == Fault::kNoSpace) return Failed(fault, "open", path);
-    // Replace the file by a new, empty one. After a crash, the path leads to the old or the new file, never to a mix.
+    // Replace the file with a new, empty one. After a crash, the path names the old file or the new one, never a mix.
     Change({path, std::make_shared<Node>(), ""});
     found = names_.find(path);
   }
@@ -327,7 +327,7 @@ void FaultFileSystem::MakeSomeDurable(Node& node, uint64_t offset, size_t bytes)
 
 void FaultFileSystem::MakeDurable(Node& node) { MakeDurable(node, 0, node.size); }
 
-// Makes a range of the file durable. Also makes the file length durable, because no data beyond the length is readable.
+// Makes a range of the file durable. Also makes the file's length durable, or the range could lie past its end.
 void FaultFileSystem::MakeDurable(Node& node, uint64_t offset, size_t bytes) {
   node.durable.Resize(node.size);
   const auto first = node.unsynced.lower_bound(offset / kSectorBytes);

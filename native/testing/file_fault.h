@@ -1,9 +1,9 @@
 // A simulated disk in memory that fails on purpose, for tests. The disk numbers its operations, and a test chooses
 // which operation fails, and how. By repeating a scenario for each number, a test covers a failure at every step.
 //
-// The disk keeps synced and unsynced data apart, so that a simulated crash can lose any sector or file name that was
-// not synced. It is stricter than many real disks, to find more bugs: a new file name is durable only after an fsync of
-// its directory, and direct reads and writes must be aligned.
+// The disk tracks synced and unsynced data separately, so that a simulated crash can lose any sector or file name that
+// was not synced. It is stricter than many real disks, to find more bugs: a new file name is durable only after an
+// fsync of its directory, and direct reads and writes must be aligned.
 //
 // The other files of this folder copy a disk's content (disk_image.h), and record its operations (file_trace.h).
 #ifndef SCRIPTORIUM_FILE_FAULT_H_
@@ -76,7 +76,7 @@ class FaultFileSystem final : public FileSystem {
   std::string SiteOf(uint64_t operation) const;
   bool crashed() const;
 
-  // Returns a new disk with what a power cut at this moment would leave. `seed` makes the choices of Survival::kRandom.
+  // Returns a new disk with the data that would survive a power cut now. `seed` seeds the choices of Survival::kRandom.
   std::unique_ptr<FaultFileSystem> AfterCrash(Survival survival, uint64_t seed) const;
   std::unique_ptr<FaultFileSystem> AfterRestart() const { return AfterCrash(Survival::kEverything, 0); }
   // Returns the current content of all files, including data that is not durable yet.
@@ -112,8 +112,8 @@ class FaultFileSystem final : public FileSystem {
 
   // Counts a new disk operation and returns the fault to simulate for this operation, if any.
   Fault Next(const char* operation, const std::string& path);
-  // Returns true if the fault keeps an operation from having any effect. This does not apply to writes, because a
-  // write that a crash interrupts may still reach the disk in part.
+  // Returns true if the fault prevents an operation from having any effect. Do not use this for writes, because an
+  // interrupted write may still reach the disk in part.
   static bool Prevents(Fault fault) {
     return fault == Fault::kError || fault == Fault::kCrash || fault == Fault::kCrashBefore;
   }

@@ -117,12 +117,12 @@ Status TraceFileSystem::Remove(const std::string& path) {
   return status;
 }
 
-// Do not record the lock file in the trace. Recovery never reads this file, so crash tests can ignore the file.
+// The lock file is not traced. Recovery never reads it, so it does not matter to crash tests.
 Result<std::unique_ptr<DirectoryLock>> TraceFileSystem::Lock(const std::string& path) { return inner_.Lock(path); }
 
 Result<std::unique_ptr<WriteQueue>> TraceFileSystem::OpenQueue(WriteMode mode, uint32_t depth) {
-  // In this mode the queue calls WriteAt() and DataSync() of a TraceFile, which record themselves. A TraceQueue would
-  // record each write a second time.
+  // In kSync mode, the queue writes through WriteAt() and DataSync() of a TraceFile, and those methods already record
+  // the operation. Wrapping the queue in a TraceQueue would record each write twice.
   if (mode == WriteMode::kSync) return BlockingWriteQueue(mode);
   Result<std::unique_ptr<WriteQueue>> inner = inner_.OpenQueue(mode, depth);
   if (!inner.ok()) return inner.status();

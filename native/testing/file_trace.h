@@ -1,6 +1,7 @@
 // A file system for crash tests. It passes all calls to another file system, and records each change and each sync in
-// a trace. From it, tests build every disk content that a crash could leave (native/test/support/crash_images.h).
-// Calls that fail are not recorded, but a queued write is recorded as soon as it is submitted. Not thread-safe.
+// a trace. From the trace, tests build every disk state that a crash could leave (native/test/support/crash_images.h).
+// Calls that fail are not recorded. The exception is a queued write, which is recorded on submission, before its result
+// is known. Not thread-safe.
 #ifndef SCRIPTORIUM_FILE_TRACE_H_
 #define SCRIPTORIUM_FILE_TRACE_H_
 
@@ -35,8 +36,8 @@ struct TracedOperation {
 
 struct Trace {
   std::vector<TracedOperation> operations;
-  // Operations refer to a file by its position in this list, because a file can be renamed. Each element is the path
-  // that the file had when the trace began, or is empty if the file was created later.
+  // Operations refer to a file by its number, which is its position in this list, because a path can change. Each
+  // element is the path that the file had when the trace began, or is empty if the file was created later.
   std::vector<std::string> files;
 };
 
@@ -63,7 +64,7 @@ class TraceFileSystem final : public FileSystem {
   friend class TraceFile;
   friend class TraceQueue;
 
-  // Returns the number of the file at `path`. A path that is new to the trace is added as a file that existed before.
+  // Returns the number of the file at `path`. An unknown path is added as a file that existed before the trace began.
   size_t FileAt(const std::string& path);
   // Appends an operation to the trace, and returns its position there.
   size_t Record(TracedOperation operation);

@@ -86,8 +86,9 @@ Inspection InspectDirectory(FileSystem& files, const std::string& directory, siz
   };
   Result<Recovered> recovered = Recover(files, directory, identity, options, &inspection.report);
   inspection.blocks.assign(newest.begin(), newest.end());
-  // The first pass read every block. A real opening reads only the footers of full segments, so it may succeed despite
-  // a corrupt block. Recover that way too, and if it succeeds, find the damaged batches by reading each of them.
+  // The recovery above read every block, and fails at a corrupt one. A scribe that opens the journal reads only the
+  // footer of each full segment, so it may still succeed. Recover again in the scribe's way. If that succeeds, read
+  // every batch to find the damaged ones.
   if (recovered.status().code() == Code::kCorrupt) {
     options.use_footers = true;
     options.on_block = nullptr;

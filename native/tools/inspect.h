@@ -2,7 +2,7 @@
 // blocks and lists every damaged batch. It can find damage that opening the journal misses, because opening reads only
 // a summary of each full segment.
 //
-// This folder holds the native parts of the operator's commands. The others repair a directory (offline_repair.h,
+// This folder holds the native parts of the operator's commands. Its other files repair a directory (offline_repair.h,
 // trailing_data.h) and measure a disk (probe_disk.h).
 #ifndef SCRIPTORIUM_INSPECT_H_
 #define SCRIPTORIUM_INSPECT_H_

@@ -50,7 +50,7 @@ Result<std::optional<Cut>> PlanCut(FileSystem& files, const std::string& directo
   cut.at = refused.end;
   cut.last_sequence = kept.value().report.last_sequence;
   for (const auto& [sublog, log] : kept.value().index.sublogs()) cut.keeps.push_back({sublog, log.tail()});
-  // No blocks follow the footer that ends a full segment, so look for lost data from the next segment on.
+  // If the valid data ends with the footer of a full segment, the data to be removed begins in the next segment.
   const Position trailing_data = refused.finished ? Position{refused.end.segment + 1, 0} : refused.end;
   Result<TrailingData> trailing = ScanTrailingData(files, directory, identity, volume, trailing_data);
   if (!trailing.ok()) return trailing.status();
@@ -81,7 +81,7 @@ class Repairer {
   std::vector<std::string> set_aside_;
 };
 
-// Copies a segment's valid header over its damaged header. The valid copy is not written, so a crash cannot harm it.
+// Copies a segment's valid header over its damaged header. The valid copy is only read, so a crash cannot harm it.
 Status Repairer::RestoreHeader(uint64_t number, const Identity& identity) {
   Result<std::unique_ptr<File>> file = files_.Open(PathOf(number), OpenMode::kReadWrite, false);
   if (!file.ok()) return file.status();
@@ -138,8 +138,8 @@ Status Repairer::CopyAside(uint64_t number) {
   return status.ok() ? files_.SyncDirectory(directory_) : status;
 }
 
-// Atomically replaces a segment file by a copy that has zeros from `end` on. The copy keeps the segment's nonce,
-// because the remaining blocks are valid only with that nonce.
+// Atomically replaces a segment file with a copy that has zeros from `end` on. The copy keeps the segment's nonce, a
+// random number that each block must repeat to be valid.
 Status Repairer::EndSegmentAt(Position end, const Identity& identity) {
   const std::string path = PathOf(end.segment);
   Result<std::unique_ptr<File>> from = files_.Open(path, OpenMode::kRead, volume_.direct);
@@ -154,8 +154,9 @@ Status Repairer::EndSegmentAt(Position end, const Identity& identity) {
   }
   std::memset(bytes.data() + end.offset, 0, header.segment_bytes - end.offset);
   if (header.used_before) {
-    // Recovery takes a sector for unwritten if it matches the table of prior content (format/prior_content.h). So store
-    // the checksum of the new zeros for the sectors from `end` on, and a wrong checksum for each sector that is kept.
+    // The file was reused, so it has a table of each sector's prior checksum (format/prior_content.h). Recovery treats
+    // a sector that matches the table as unwritten. Rewrite the table so that the zeroed sectors match, and the kept
+    // sectors do not.
     uint8_t* table = bytes.data() + 2 * kSegmentHeaderBytes;
     std::vector<uint8_t> prior(PriorTableBytes(header.segment_bytes));
     NotePriorContent({bytes.data(), header.segment_bytes}, 0, prior.data());
@@ -200,8 +201,8 @@ Status Repairer::CutAt(const Cut& cut, const Identity& identity) {
   if (partly) {
     if (Status status = EndSegmentAt(cut.at, identity); !status.ok()) return status;
   }
-  // The superblock may still record a removed block as durable, and recovery would report that block as lost. Write
-  // the new last block twice, because the superblock has two slots and each call overwrites one.
+  // The superblock may still name a removed block as durable, and recovery would report that block as lost. Make the
+  // superblock name the new last block. This takes two calls, because it has two slots and each call overwrites one.
   Status status = WriteSuperblock(files_, directory_, identity, cut.last_sequence);
   return status.ok() ? WriteSuperblock(files_, directory_, identity, cut.last_sequence) : status;
 }
@@ -236,8 +237,8 @@ Result<Repaired> RepairDirectory(FileSystem& files, const std::string& directory
   Result<RepairPlan> plan = PlanRepair(files, directory);
   if (!plan.ok()) return plan.status();
   if (cut && (!plan.value().cut || plan.value().cut->at != *cut)) {
-    return Status(Code::kBadOption, directory + ": nothing is to be cut at offset " + std::to_string(cut->offset) +
-                                        " of segment " + std::to_string(cut->segment));
+    return Status(Code::kBadOption, directory + ": the repair plan has no cut at offset " +
+                                        std::to_string(cut->offset) + " of segment " + std::to_string(cut->segment));
   }
   Result<Volume> volume = files.Describe(directory);
   if (!volume.ok()) return volume.status();

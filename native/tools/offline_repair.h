@@ -1,8 +1,9 @@
-// Repairs a journal that no process has open. A damaged copy of a segment header is always replaced with the good one.
-//
-// If a damaged block prevents opening the journal, all data from that block on can be removed (a cut). This may lose
-// acknowledged log entries and votes, so the caller must ask for it. The removed data is saved in files named
-// segment-N.log.corrupt. After a crash during the cut, the journal is either repaired or still refuses to open.
+// Repairs a journal that no process has open. There are two kinds of repair:
+//   - Each segment stores its header twice. A damaged copy is always replaced with the intact copy.
+//   - If a damaged block prevents opening the journal, all data from that block on can be removed. This is called a
+//     cut. A cut may lose acknowledged log entries and votes, so the caller must request it explicitly. The removed
+//     data is saved in files named segment-N.log.corrupt. After a crash during a cut, the journal is either repaired
+//     or still refuses to open.
 #ifndef SCRIPTORIUM_OFFLINE_REPAIR_H_
 #define SCRIPTORIUM_OFFLINE_REPAIR_H_
 
@@ -41,9 +42,9 @@ struct Repaired {
   std::vector<std::string> set_aside;  // Files that now hold the data removed from the journal.
 };
 
-// Replaces damaged header copies, and removes all data after the position `cut` if it is given. Returns BAD_OPTION if
-// PlanRepair does not propose that position, and LOCKED if a process has the directory open. After either of these
-// errors, the journal is unchanged.
+// Replaces damaged header copies. If `cut` is given, also removes all data after that position. Returns BAD_OPTION if
+// `cut` is not the position that PlanRepair proposes, and LOCKED if a process has the directory open. After either of
+// these errors, the journal is unchanged.
 Result<Repaired> RepairDirectory(FileSystem& files, const std::string& directory, std::optional<Position> cut);
 
 }  // namespace scriptorium

@@ -18,7 +18,7 @@ constexpr uint64_t kScratchBytes = 64 << 20;
 constexpr uint32_t kSizes[] = {4 << 10, 64 << 10, 128 << 10, 1 << 20};
 constexpr uint32_t kDepths[] = {1, 2, 4, 8};
 constexpr uint32_t kMinWrites = 3;
-// Filling the scratch file may take this many times the time limit of one measurement.
+// The time limit for filling the scratch file, as a multiple of the time limit of one measurement.
 constexpr uint64_t kFillMeasurements = 10;
 // The measurements of bandwidth, which use the largest writes and deep queues, run this many times longer than the
 // others. A throttled disk gets its I/O budget in slices of up to 100 ms, and a measurement must span several slices.

@@ -13,7 +13,7 @@ namespace scriptorium {
 // The result of one measurement.
 struct ProbedWrites {
   WriteMode mode;
-  uint32_t in_flight;  // Number of writes that were kept in flight at once.
+  uint32_t in_flight;  // Queue depth: the number of concurrent writes.
   uint32_t bytes;      // Size of each write.
   // Duration of a write (median and 99th percentile), and writes per second. All are zero if `status` is an error.
   double p50_micros = 0;
@@ -27,8 +27,9 @@ struct DiskProbe {
   std::vector<ProbedWrites> rows;
 };
 
-// Limits the length of each measurement. It ends after `writes` writes, or soon after `millis` milliseconds, whichever
-// comes first. If `millis` is 0, there is no time limit. The measurements of bandwidth get five times as much time.
+// Limits the length of each measurement. A measurement ends after `writes` writes, or soon after `millis` milliseconds,
+// whichever comes first. If `millis` is 0, there is no time limit. The measurements of bandwidth, which use the largest
+// writes and deep queues, may take five times `millis`.
 struct ProbeLength {
   uint32_t writes;
   uint64_t millis;

@@ -25,7 +25,7 @@ struct TrailingData {
   std::map<uint64_t, Range> lost;  // For each sublog, the log indexes that a repair would cut off.
   bool votes = false;              // True if a repair would cut off a saved term or vote.
   std::set<uint64_t> values;       // Sublogs whose stored value (RecordType::kValue) would revert to an older one.
-  std::set<uint64_t> cuts;  // Sublogs that would lose a truncation of their tail, so that dropped entries return.
+  std::set<uint64_t> cuts;  // Sublogs for which a repair would undo a truncation, so that dropped entries reappear.
   std::vector<uint64_t> segments;  // Numbers of the segments that hold some of the data, in ascending order.
 };
 

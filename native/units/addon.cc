@@ -1,5 +1,5 @@
-// Compiles the objects and functions that JavaScript sees. Each file in native/units includes many sources, because
-// parsing the headers once for each source would take longer than compiling the code. binding.gyp lists the units.
+// The compilation unit for the objects and functions that JavaScript sees. Each file in native/units includes many .cc
+// files, so that the headers, which take most of the compile time, are parsed only once. binding.gyp lists the units.
 #include "addon/addon.cc"
 
 #include "addon/addon_journal.cc"

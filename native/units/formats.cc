@@ -1,4 +1,4 @@
-// Compiles the disk formats, file I/O, the index and recovery as one unit, so that their headers are parsed only once.
+// Compiles the disk formats, file I/O, the index and recovery as one translation unit, to parse their headers once.
 #include "base/crc32c.cc"
 #include "format/base_record.cc"
 #include "format/batch.cc"
@@ -9,8 +9,8 @@
 #include "format/prior_content.cc"
 #include "format/sector_sums.cc"
 #include "format/segment.cc"
-#include "format/trailer.cc"
 #include "format/superblock.cc"
+#include "format/trailer.cc"
 #include "index/log_index.cc"
 #include "io/descriptor.cc"
 #include "io/file.cc"

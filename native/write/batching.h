@@ -1,4 +1,5 @@
-// Decides when group commit writes a block. A policy can delay a block, unless it is full, to collect more records.
+// Policies that tell group commit (group_commit.h) when to write a block. A policy can delay a block that is not full,
+// so that the block collects more records.
 #ifndef SCRIPTORIUM_BATCHING_H_
 #define SCRIPTORIUM_BATCHING_H_
 
@@ -12,12 +13,12 @@ class BatchingPolicy {
  public:
   using Micros = std::chrono::microseconds;
   virtual ~BatchingPolicy() = default;
-  // Returns how much longer a block should wait for more records. It has `waiting_bytes` bytes, and has already waited
-  // for `age`. Zero or less means that it is written now. Must not block, because the caller holds a lock.
+  // Returns how much longer a journal block should wait for more records; zero or less means "write it now". The block
+  // has `waiting_bytes` bytes and has already waited for `age`. Must return quickly, because the caller holds a lock.
   virtual Micros Delay(size_t waiting_bytes, Micros age) const = 0;
 };
 
-// Even without a delay, records that arrive while the disk is busy are written together in the next block.
+// Never delays a write. Records that arrive while the disk is busy are still written together, in the next block.
 class ImmediateBatching final : public BatchingPolicy {
  public:
   Micros Delay(size_t, Micros) const override { return Micros(0); }

@@ -22,16 +22,17 @@ uint64_t SealBytes(const Geometry& geometry) { return RoundUp(BlockBytesFor(0), 
 
 // Returns the bytes that must stay free after the record `wanted`, so that the segment can always be finished.
 uint64_t Reserve(const FooterBuilder& footer, const Footprint& wanted, const Geometry& geometry) {
-  // Every record but a seal must leave room for a seal: an empty record, appended once when the journal becomes idle.
+  // The journal appends a seal, which is an empty record, when it becomes idle. All other records leave room for it.
   if (wanted.type == RecordType::kSeal) return SpaceToFinish(footer, 1, 0, geometry);
   return SpaceToFinish(footer, 2, wanted.footer_bytes, geometry) + SealBytes(geometry);
 }
 
 }  // namespace
 
-// The last bytes of a segment are reserved for small records, so that a journal on a full disk can still drop entries.
-// A group of records may use this reserve only if the group has a truncation and no batch. Any other group counts as a
-// batch. Otherwise repeated writes of a sublog's value could use up the reserve and leave no room for a truncation.
+// Computes the footprint of a group of records. The last bytes of a segment are reserved for small records, so that a
+// journal on a full disk can still drop entries. A group may use this reserve only if it has a truncation and no batch.
+// Any other group gets the type kBatch, which keeps it out of the reserve. Otherwise, repeated writes of a sublog's
+// metadata (kValue) could use up the reserve and leave no room for a truncation.
 Footprint::Footprint(std::span<const NewRecord> records) : Footprint(RecordType::kBatch, 0) {
   for (const NewRecord& record : records) {
     payload_bytes += RecordBytes(record.payload.size());
@@ -89,7 +90,7 @@ Status BlockStream::AdmitBatches(size_t batches, size_t record_bytes) {
                           SpaceToFinish(segment_.footer, batches + 1, 0, geometry_) + SealBytes(geometry_);
   const uint64_t from = open_->position().offset + (open_->empty() ? 0 : open_->block_bytes());
   if (begun_ && from + needed + static_cast<uint64_t>(BatchReserve()) <= geometry_.end) return Status();
-  // Count on half of each further segment, because a batch that does not fit at the end of one begins the next one.
+  // Assume that only half of each new segment is used: a batch that does not fit at a segment's end starts the next.
   const Geometry fresh = segments_.GeometryOf(Next());
   return segments_.SpaceFor(Next() + needed / ((fresh.end - fresh.begin) / 2));
 }
@@ -151,8 +152,8 @@ int64_t BlockStream::BatchReserve() const {
 }
 
 // Returns how many bytes at the segment's end a record of this type must leave free until the next segment has disk
-// space. These bytes are reserved for votes and other small records. Batches that compaction moves may use half of
-// them, because an old segment can then be deleted, which frees more.
+// space. These bytes are reserved for votes and other small records. Batches that compaction moves may use half of the
+// reserve, because moving them allows an old segment to be deleted, which frees more space than they take.
 int64_t BlockStream::ReserveFrom(RecordType type) const {
   if (!HoldsBatch(type)) return 0;
   return type == RecordType::kMovedBatch ? BatchReserve() / 2 : BatchReserve();
@@ -204,8 +205,8 @@ void BlockStream::FinishSegment() {
   segment_exists_ = false;
 }
 
-// Makes sure that the open block has room for a record. Closes a block that is too full, and replaces the buffer of an
-// empty block that is too small.
+// Makes sure that the open block has room for a record. If the block is too full, closes it and opens a new block. If
+// the block is empty but too small, replaces its buffer with a larger one.
 void BlockStream::EnsureSpace(size_t payload_bytes) {
   if (open_->Fits(payload_bytes)) return;
   if (open_->empty()) {

@@ -2,11 +2,13 @@
 // block has its place on disk from the start, so the position of an appended record is known at once. Not thread-safe:
 // callers must hold a lock.
 //
-// Each segment can be read by itself. It begins with base records, which hold the state of all sublogs, and ends with a
-// footer, which lists its records. Room for the footer and one seal record (group_commit.h) always stays free. The last
-// bytes before that room are the segment's reserve. Until the next segment has its disk space, only small records, such
-// as votes and truncations, may use the reserve. A segment begins only with its first record, so an idle journal needs
-// no new segment.
+// Each segment can be read on its own. It begins with base records, which hold the state of all sublogs, and ends with
+// a footer, which lists its records. The base records are added only when a segment receives its first record, so an
+// idle journal needs no new segment.
+//
+// A segment always keeps room for the footer and one seal record (group_commit.h). The last bytes before that room are
+// the segment's reserve. Until the next segment has its disk space, only small records, such as votes and truncations,
+// may use the reserve.
 #ifndef SCRIPTORIUM_BLOCK_STREAM_H_
 #define SCRIPTORIUM_BLOCK_STREAM_H_
 
@@ -34,7 +36,7 @@ struct NewRecord {
   std::span<const uint8_t> payload;
 };
 
-// The space that one record needs, or that a group of records needs which must share a block.
+// The space needed by one record, or by a group of records that must be written in the same block.
 struct Footprint {
   Footprint(RecordType type, size_t payload_bytes)
       : type(type), payload_bytes(payload_bytes), footer_bytes(HoldsBatch(type) ? 0 : payload_bytes) {}
@@ -42,8 +44,8 @@ struct Footprint {
   explicit Footprint(std::span<const NewRecord> records);
 
   RecordType type;       // Decides how much of a segment's reserve may be used.
-  size_t payload_bytes;  // Size of the records, without the record header of the first.
-  size_t footer_bytes;   // Payload bytes that the segment's footer stores again. It copies every record but batches.
+  size_t payload_bytes;  // Total size of the records, minus the header of the first record.
+  size_t footer_bytes;   // Bytes that are also copied into the segment's footer, which repeats all non-batch records.
 };
 
 class BlockStream {
@@ -78,16 +80,16 @@ class BlockStream {
   Status AdmitBatches(size_t batches, size_t record_bytes);
   // Returns NO_SPACE unless there is room for a few blocks of small records, such as votes and truncations.
   Status AdmitSmall() { return Admit({RecordType::kCommitHint, size_t{kFewBlocks} * geometry_.alignment}, false); }
-  // Returns how many bytes of batches can be moved from older segments to the current segment.
+  // Returns how many bytes of live batches journal compaction may copy into the current segment.
   uint64_t SpaceForMoves();
-  // Size in bytes of this segment's base records. 0 (unknown) if the segment began before the journal was opened.
+  // Returns the size of the current segment's base records, or 0 if they were written before the journal was opened.
   size_t base_bytes() const { return base_bytes_; }
   // True if one large batch would reach into the reserve of the current segment.
   bool NearEnd() const;
   // Appends records to one block, and returns the number and position of the last record. The caller must first check
   // with Admit() that there is room.
   Appended Append(std::span<const NewRecord> records, const Footprint& wanted);
-  // Appends the state of all sublogs if the current segment is empty. Returns the number of bytes added.
+  // Appends the base records if the current segment is still empty. Returns the number of bytes added.
   size_t BeginSegment();
   // True if the current segment has its base records.
   bool begun() const { return begun_; }
@@ -112,7 +114,7 @@ class BlockStream {
   void Recycle(Block block);
   // Discards the full blocks that wait to be written. Only a journal that has failed calls this.
   void Clear();
-  // If block number `sequence` is the last of a segment, returns the segment's trailer. The caller adds the checksums.
+  // Returns a segment's trailer if block number `sequence` is that segment's last block. The caller adds the checksums.
   std::optional<Trailer> TakeTrailer(uint64_t sequence);
 
  private:

@@ -1,8 +1,8 @@
 // Keeps the newest durable blocks in memory, so that followers near the end of the log need no disk reads. Thread-safe.
 //
-// Keeping a block is not free: its buffer cannot be reused at once, so new blocks are built in memory that is not in
-// the processor's cache. So once the log has grown by a whole window without a read, no block is kept until the next
-// read.
+// Keeping a block has a cost: its buffer cannot be reused immediately, so new blocks are built in memory that is not in
+// the processor's cache. The window therefore stops keeping blocks when `max_bytes` have been written without any read.
+// It starts again at the next read.
 #ifndef SCRIPTORIUM_BLOCK_WINDOW_H_
 #define SCRIPTORIUM_BLOCK_WINDOW_H_
 
@@ -22,7 +22,7 @@ class BlockWindow {
   // Adds a durable block, and evicts the oldest blocks if the window is full. Returns a block whose buffer the caller
   // can reuse, or null.
   BlockStream::Block Keep(BlockStream::Block block);
-  // Copies `bytes` bytes that are stored at position `from` to `to`. Returns false if they are not in memory.
+  // Copies `bytes` bytes from the disk position `from` into the buffer `to`. Returns false if they are not in memory.
   bool Copy(Position from, size_t bytes, uint8_t* to) const;
 
  private:
@@ -30,7 +30,7 @@ class BlockWindow {
     Position begin;
     uint32_t bytes;
     BlockStream::Block block;
-    // If the data fills less than half of its buffer, this smaller copy is kept instead, to save memory. Else null.
+    // A compact copy that replaces `block` if the data fills less than half of the block's buffer. Otherwise null.
     std::unique_ptr<uint8_t[]> copy;
     const uint8_t* data() const { return copy != nullptr ? copy.get() : block->data(); }
     size_t memory() const { return copy != nullptr ? bytes : block->capacity(); }

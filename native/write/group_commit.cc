@@ -79,22 +79,22 @@ Result<GroupCommit::Appended> GroupCommit::Append(std::span<const NewRecord> rec
       releases_.emplace_back(appended.write_sequence, lowest_needed);
     }
     if (type == RecordType::kMovedBatch) last_move_ = appended.write_sequence;
-    // Wake the background thread if it must write this record, or if it sleeps until the journal is used again.
+    // Wake the background thread if it is the writer, or if it has slept without a timeout since the last seal.
     wake = thread_waits_ && (sealed_ || options_.driven_by == DrivenBy::kThread);
     if (wake) thread_waits_ = false;
     sealed_ = false;
   }
   if (wake) work_.notify_one();
-  // With kCaller, the caller calls Drive() after its own appends. It does not know about the records that compaction
-  // and the release of segments add, so ask for a call.
+  // With DrivenBy::kCaller, the journal's user calls Drive() after each of its own appends. Records that move a batch
+  // or release segments come from the journal itself, so the user must be asked to call Drive() for them.
   const bool is_internal = type == RecordType::kMovedBatch || type == RecordType::kRelease;
   if (is_internal && options_.driven_by == DrivenBy::kCaller) listener_.OnDriveable();
   return appended;
 }
 
 Status GroupCommit::Admit(const Footprint& wanted, bool promised) {
-  // The limit on pending bytes does not apply to votes and other small records. Callers bound the number of these
-  // records themselves, by checking AdmitSmall() first.
+  // The limit on pending bytes does not apply to votes and other small records. The journal's user must limit their
+  // number itself, by calling AdmitSmall() first.
   const bool is_limited = HoldsBatch(wanted.type) && !promised;
   Status status = is_limited ? AdmitPending(RecordBytes(wanted.payload_bytes)) : AdmitAny(promised);
   return status.ok() ? stream_.Admit(wanted, promised) : status;
@@ -107,7 +107,7 @@ Status GroupCommit::AdmitAny(bool promised) const {
   return promised ? Status() : space_.shortage();
 }
 
-// Like AdmitAny(), but also returns OVERLOADED if `record_bytes` more would exceed the limit on pending bytes.
+// Like AdmitAny(), but also returns OVERLOADED if adding `record_bytes` would exceed the limit on pending bytes.
 Status GroupCommit::AdmitPending(size_t record_bytes) const {
   if (Status status = AdmitAny(false); !status.ok()) return status;
   if (pending_bytes_ + record_bytes > options_.max_pending_bytes) {
@@ -136,7 +136,8 @@ bool GroupCommit::NearEnd() const {
   return stream_.NearEnd();
 }
 
-// Appends a seal, which shows that earlier blocks were durable. A seal never begins a segment.
+// Appends a seal, an empty record which shows that earlier blocks were durable. The seal is left out if it would be the
+// first record of a segment.
 void GroupCommit::AppendSeal() {
   SCRIPTORIUM_ASSERT(!sealed_, "a seal never follows a seal");
   sealed_ = true;
@@ -160,7 +161,7 @@ bool GroupCommit::Drive(bool wait, bool is_idle) {
     moved = true;
     SubmitWaiting();
   }
-  // Blocks that wait for disk space are not progress: a caller that loops on the result would spin.
+  // Return false while blocks wait for disk space. Otherwise a caller that loops until it gets false would spin.
   return moved && (closing_ || !BlockedOnSpace());
 }
 
@@ -183,7 +184,7 @@ bool GroupCommit::TakeNext(InFlight* next) {
     if (!failure_.ok() || stream_.empty()) return false;
     segment = stream_.front_segment();
   }
-  // No other thread can remove the oldest waiting block, because this thread holds disk_mutex_.
+  // It was safe to unlock mutex_: removing the oldest waiting block also needs disk_mutex_, which this thread holds.
   if (!EnterSegment(segment)) return false;
   std::unique_lock lock(mutex_);
   if (!stream_.has_full_block() && !closing_) {
@@ -198,7 +199,7 @@ bool GroupCommit::TakeNext(InFlight* next) {
     }
   }
   lingering_since_.reset();
-  // The background thread may be writing zeros where this block belongs (zero_filler.h). The block must wait for that.
+  // If a background thread is writing zeros where this block belongs (zero_filler.h), wait until that write has ended.
   while (!zeros_.Reserve(stream_.front_end())) {
     if (options_.driven_by == DrivenBy::kCaller && !closing_) return false;
     lock.unlock();
@@ -227,7 +228,7 @@ bool GroupCommit::EnterSegment(uint32_t segment) {
   }
   Result<SegmentStore::Writable> opened = segments_.OpenForWriting(segment);
   if (!opened.ok()) {
-    // If disk space or file descriptors are missing, try again later. But if the journal is closing, fail at once.
+    // After a shortage of disk space or file descriptors, try again later, unless the journal is closing.
     if (!opened.status().is_short() || closing_) {
       Fail(opened.status());
     } else if (begins_to_wait) {
@@ -282,7 +283,8 @@ bool GroupCommit::BlockedOnSpace() const {
   return is_short_ && std::all_of(in_flight_.begin(), in_flight_.end(), [](const InFlight& b) { return b.done; });
 }
 
-// Writes all unacknowledged blocks again, even blocks without an error, because a failed flush can affect any block.
+// After the disk was full, writes all blocks in flight again once the retry is due. Returns true if it did. Blocks that
+// reported no error are written again too, because a failed fsync can affect any block.
 bool GroupCommit::WriteAgain() {
   if (failed_ || !BlockedOnSpace()) return false;
   {
@@ -298,8 +300,8 @@ bool GroupCommit::WriteAgain() {
   return true;
 }
 
-// Evaluates an attempt to write the blocks in flight, after the disk was found full. Does nothing until all writes of
-// the attempt have ended. Returns true if all succeeded. Otherwise schedules the next attempt.
+// Evaluates an attempt to write the blocks in flight to a disk that was found full. Does nothing until all writes of
+// the attempt have ended. Returns true if all of them succeeded. Otherwise schedules the next attempt.
 bool GroupCommit::SettleSpace() {
   if (completions_.empty() || !BlockedOnSpace()) return false;
   const Status shortage = std::exchange(shortage_, Status());
@@ -390,7 +392,7 @@ void GroupCommit::Publish() {
   if (write_sequence != 0) listener_.OnDurable(write_sequence);
 }
 
-// If `last` is the last block of a segment, has the segment's trailer written. The trailer makes recovery faster.
+// If `last` is the last block of a segment, asks the segment store to write the trailer, which speeds up recovery.
 void GroupCommit::FinishSegment(const BlockHeader& last) {
   std::optional<Trailer> trailer;
   {
@@ -421,7 +423,7 @@ void GroupCommit::Count(const InFlight& block) {
     begun_sequence_ = block.header.sequence;
     segments_.Wake();
   }
-  // Have the next segment made once a quarter of this one is used, so that it is ready in time.
+  // Request the next segment once a quarter of the current segment is used, so that the file is ready in time.
   if (block.header.offset - begin >= (segment_.header.blocks_end() - begin) / 4) {
     segments_.PrepareAhead(uint64_t{segment_.header.number} + 1);
   }
@@ -449,7 +451,8 @@ void GroupCommit::GiveUp(const Status& cause) {
   Fail(cause);
 }
 
-// The background thread with kThread. It writes blocks, waits for the disk, and writes a seal after an idle time.
+// Runs the background thread for DrivenBy::kThread. The thread writes blocks, waits for the disk, and writes a seal
+// when no record has arrived for a while.
 void GroupCommit::RunWriter() {
   for (;;) {
     if (Drive(true)) continue;
@@ -474,8 +477,8 @@ void GroupCommit::RunWriter() {
   }
 }
 
-// The background thread with kCaller. It does only the work that a timer triggers: it writes delayed blocks, repeats
-// writes that failed because the disk was full, and writes a seal after an idle time.
+// Runs the background thread for DrivenBy::kCaller. The thread does only timed work: it writes blocks that the batching
+// policy delayed, retries writes that found the disk full, and writes a seal when no record has arrived for a while.
 void GroupCommit::RunTimer() {
   std::unique_lock lock(mutex_);
   while (!closing_ && failure_.ok()) {
@@ -500,7 +503,7 @@ void GroupCommit::RunTimer() {
   }
   if (!failure_.ok()) return;
   lock.unlock();
-  // Wait for all writes before this thread ends. Otherwise the kernel can cancel them, for example on overlayfs.
+  // Wait for all writes. The kernel can cancel the writes of a thread that exits, for example on overlayfs.
   const std::lock_guard disk(disk_mutex_);
   AwaitWrites();
 }
@@ -515,7 +518,7 @@ void GroupCommit::OnPrepared() {
   work_.notify_one();
 }
 
-// Waits for a new record. Returns true if no record arrives for a few milliseconds.
+// Waits for a new record. Returns true if none arrives within kSealAfter. After a seal, waits without a timeout.
 bool GroupCommit::IdleFor(std::unique_lock<std::mutex>& lock) {
   thread_waits_ = true;
   bool idle = false;
@@ -557,8 +560,8 @@ Status GroupCommit::free_space() const {
 
 Status GroupCommit::blocked_on_space() const {
   const std::lock_guard lock(mutex_);
-  // `waits_for_segment_` is also set briefly while an existing segment is opened, which works on a full disk too.
-  // SpaceToOpen() returns OK in that case.
+  // `waits_for_segment_` alone does not prove a lack of space: it is also true briefly while an existing segment is
+  // being opened. SpaceToOpen() returns OK for such a segment, because opening it works even on a full disk.
   const bool waits = waits_for_segment_ && !space_.is_short() && !stream_.empty();
   return waits ? segments_.SpaceToOpen(stream_.front_segment()) : space_.shortage();
 }

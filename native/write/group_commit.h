@@ -10,31 +10,33 @@
 //   batching.h       can delay a block to collect more records
 //   write_mode.h     chooses the system call that makes a block durable
 //
-// Normal operation. Records are added to the open block (block_stream.h). The open block is submitted when the disk can
-// take another block, unless the batching policy asks for a delay. Each record has a write sequence number. When a
-// block and all earlier blocks are durable, the listener gets the write sequence number of the last record in the
-// block.
+// Normal operation. Records are added to the open block, which is the block being filled in memory (block_stream.h).
+// The open block is submitted to the disk when the disk can take another block, unless the batching policy requests a
+// delay. Each record has a write sequence number. When a block and all earlier blocks are durable, the JournalListener
+// gets the write sequence number of the last record in the block.
 //
-// Threads. With `kThread`, a thread of the engine submits blocks and waits for the disk. With `kCaller`, the caller
-// calls Drive() after appending, and when the event descriptor signals a completed write. This saves two thread
-// switches per block, which take as long as half a write. The engine's thread then only handles timers.
+// Threads (see DrivenBy). With `kThread`, a background thread submits blocks and waits for the disk. With `kCaller`,
+// the journal's user does this work by calling Drive(): after appending, and whenever event_descriptor() signals a
+// completed write. The background thread then only handles timers. `kCaller` saves two thread switches per block, which
+// take as long as half a write.
 //
 // Order. Blocks can complete in any order, but the first block of a segment is submitted only when all earlier blocks
 // are durable. Recovery relies on this.
 //
-// Seals. Recovery must tell a block that was damaged after it was acknowledged from a block whose write a crash cut
-// short. Only the header of a later block can show that a block was durable. So if no record arrives for 5 ms, a block
-// with one empty record, the seal, is written. Closing the journal also writes a seal.
+// Seals. Recovery must distinguish a block that was damaged after it was acknowledged from a block whose write was
+// interrupted by a crash. Only the header of a later block can show that a block was durable. So if no record arrives
+// for 5 ms, a block with one empty record, the seal, is written. Closing the journal also writes a seal.
 //
 // Failures. After the first failed write or fsync, the content of the disk is unknown. So nothing more is written or
 // acknowledged (R30). Close() always waits for writes in flight, because the kernel still reads their memory.
 //
-// Full disk. Records are accepted only if disk space is reserved for them (segment_store.h). Creating the next segment
-// can still fail, for example for lack of file descriptors. Accepted records then wait, and are dropped only if the
-// journal is closed first. On a copy-on-write file system, even a write to an existing segment can find the disk full.
-// Each sector of the blocks in flight then has its old or its new content. So all these blocks are written again, with
-// the same bytes to the same places. Until this succeeds, no record is acknowledged, and new records are refused,
-// except batches that AdmitAll() has promised to accept.
+// Full disk. Records are accepted only if disk space is reserved for them (segment_store.h). Two things can still fail:
+//   - Creating the next segment, for example for lack of file descriptors. Accepted records then wait for the segment.
+//     They are discarded only if the journal is closed before the segment exists.
+//   - Writing to an existing segment, because a copy-on-write file system needs new space for every write. Each sector
+//     of the blocks in flight then has either its old or its new content. So it is safe to write all these blocks
+//     again, with the same bytes to the same places. Until that succeeds, no record is acknowledged, and new records
+//     are refused, except batches that AdmitAll() has promised to accept.
 #ifndef SCRIPTORIUM_GROUP_COMMIT_H_
 #define SCRIPTORIUM_GROUP_COMMIT_H_
 
@@ -93,7 +95,7 @@ class GroupCommit {
  public:
   struct Options {
     size_t max_block_bytes;
-    size_t max_pending_bytes;  // If more bytes wait or are in flight, appending a batch returns OVERLOADED.
+    size_t max_pending_bytes;  // While more bytes than this are not yet durable, appending a batch returns OVERLOADED.
     DrivenBy driven_by;
     uint32_t depth;  // Maximum number of blocks in flight. Must be 1 with `kThread`, which waits for each write.
     std::shared_ptr<const BatchingPolicy> batching;
@@ -127,7 +129,7 @@ class GroupCommit {
   Status AdmitSmall();
   // Changes the maximum number of blocks in flight.
   void LimitDepth(uint32_t depth) {
-    // The engine's own thread holds disk_mutex_ while it waits for the disk, and its depth is always 1.
+    // With kThread, the depth is always 1. Do not wait for disk_mutex_, which the background thread holds during I/O.
     if (options_.driven_by == DrivenBy::kThread) return;
     const std::lock_guard disk(disk_mutex_);
     depth_ = depth;
@@ -151,8 +153,9 @@ class GroupCommit {
   void BeginSegment();
   // Submits waiting blocks and handles completed writes. Returns false if there was nothing to do. With kThread, only
   // the background thread may call this.
-  // With `wait`, if no write can be started, waits until one completes. `is_idle` says that the caller has no other
-  // work. The call may then sleep until one small write completes, but for at most kShortWaitMicros.
+  // If `wait` is true and no write can be started, blocks until a write completes.
+  // `is_idle` says that the caller has no other work. Drive() may then sleep until a small write completes, but for at
+  // most kShortWaitMicros.
   bool Drive(bool wait, bool is_idle = false);
   // Fails the journal for a reason other than a failed write, for example because one of its files was deleted.
   void GiveUp(const Status& cause);
@@ -163,12 +166,13 @@ class GroupCommit {
   Position durable_end() const { return Position::Decode(durable_end_.load(std::memory_order_acquire)); }
   // Returns the sequence number of the last durable block that is not just a seal.
   uint64_t last_data_sequence() const { return last_data_sequence_; }
-  // Number of the newest durable block that begins a segment. 0 if none was written since the journal was opened.
+  // Sequence number of the newest durable block that begins a segment. 0 if no such block was written since the journal
+  // was opened.
   uint64_t begun_sequence() const { return begun_sequence_; }
   Status failure() const;
-  // Returns NO_SPACE with the cause while the disk is too full for writes to an existing segment.
+  // Returns NO_SPACE, with the cause, while the disk is too full for writes to an existing segment. Otherwise OK.
   Status free_space() const;
-  // Returns NO_SPACE with the cause while appended records wait for free disk space.
+  // Returns NO_SPACE, with the cause, while appended records wait for free disk space. Otherwise OK.
   Status blocked_on_space() const;
   int event_descriptor() const { return queue_->event_descriptor(); }
   ZeroFiller& zeros() { return zeros_; }
@@ -229,17 +233,18 @@ class GroupCommit {
   size_t promised_bytes_ = 0;       // Bytes that AdmitAll() promised to accept, minus the bytes appended since.
   bool waits_for_segment_ = false;  // True while the next block waits for its segment file.
   bool thread_waits_ = false;       // True while the background thread sleeps on `work_`.
-  Space space_;                     // Says whether blocks lack disk space, and when to write them again.
+  Space space_;                     // Tracks whether the disk is too full for blocks, and when to retry them.
   bool writing_again_ = false;      // True while blocks are written again because the disk was full.
   std::atomic<bool> closing_{false};
   bool sealed_;                 // True if no record was appended since the last seal.
   uint64_t seal_sequence_ = 0;  // Sequence number of the block that holds the last seal.
-  // Release records that are not durable yet, as pairs of write sequence number and lowest segment to keep. The older
-  // segments are freed once the record is durable.
+  // A release record allows old segments to be freed, but only once the record is durable. For each release record
+  // that is not durable yet, this lists its write sequence number and the lowest segment to keep.
   std::deque<std::pair<uint64_t, uint64_t>> releases_;
-  uint64_t last_move_ = 0;  // Last record that moves a batch out of an old segment; 0 once the record is durable.
+  // Write sequence number of the last record that copies a batch out of an old segment; 0 once that record is durable.
+  uint64_t last_move_ = 0;
   Status failure_;
-  // Since when, and until when, the batching policy delays the open block. The first is empty without a delay.
+  // Start and end of the time for which the batching policy delays the open block. Without a delay, the start is empty.
   std::optional<std::chrono::steady_clock::time_point> lingering_since_;
   std::chrono::steady_clock::time_point linger_until_;
 
@@ -250,10 +255,11 @@ class GroupCommit {
   uint32_t depth_;
   std::vector<Completion> completions_;
   SegmentStore::Writable segment_;
-  std::unique_ptr<SectorSums> sums_;  // Checksums of the segment's sectors; null if an earlier process began it.
-  uint64_t durable_sequence_;         // All blocks up to this sequence number are durable.
-  uint32_t previous_crc_;             // Header checksum of the last submitted block.
-  uint32_t segment_previous_crc_;     // Header checksum of the last block in the previous segment.
+  // Checksums of the sectors of the current segment. Null if the segment was begun before the journal was opened.
+  std::unique_ptr<SectorSums> sums_;
+  uint64_t durable_sequence_;      // All blocks up to this sequence number are durable.
+  uint32_t previous_crc_;          // Header checksum of the last submitted block.
+  uint32_t segment_previous_crc_;  // Header checksum of the last block in the previous segment.
   std::atomic<uint64_t> last_data_sequence_;
   std::atomic<uint64_t> begun_sequence_{0};
   bool failed_ = false;

@@ -72,10 +72,10 @@ Status SegmentStore::SpaceFor(uint64_t number) {
   std::unique_lock lock(mutex_);
   for (;;) {
     const uint64_t newest = headers_.rbegin()->first;
-    // If a reserved file has just run out of space, the other reservations cannot be trusted.
+    // If a file with reserved space has just run out of space anyway, do not trust the other reserved files.
     const bool is_reliable = !reservation_failed_ || !space_.is_short();
     if (number <= newest + (is_reliable ? reserved_.size() : 0)) return Status();
-    // While space is lacking, the background thread or the writer tries again from time to time. Do not wait for it.
+    // During a shortage, the background thread or the writer retries periodically. Report the shortage without waiting.
     if (space_.is_short() && (options_.own_thread || !is_reliable)) return space_.shortage();
     if (reserving_) {
       changed_.wait(lock);
@@ -107,7 +107,7 @@ void SegmentStore::OnSpace(std::function<void()> callback) {
 Status SegmentStore::Ensure(uint64_t number) {
   std::unique_lock lock(mutex_);
   const auto exists = [&] { return headers_.find(number) != headers_.end(); };
-  // Only one segment is made at a time. Wait until the wanted segment exists or no other one is being made.
+  // Only one segment is made at a time. Wait until the requested segment exists or no segment is being made.
   changed_.wait(lock, [&] { return exists() || !preparing_; });
   if (exists()) return Status();
   // Remember that this segment is needed: if the disk is full, the background thread keeps trying to create it.
@@ -115,7 +115,7 @@ Status SegmentStore::Ensure(uint64_t number) {
   return Prepare(lock, number);
 }
 
-// Detects segment files that were removed while the journal is open: they contain acknowledged data (S56).
+// Fails if a segment file was removed while the journal is open, because acknowledged data is then lost (S56).
 Status SegmentStore::CheckPresent() {
   if (options_.lock != nullptr) {
     if (Status status = options_.lock->CheckPlace(); !status.ok()) return status;
@@ -130,10 +130,10 @@ Status SegmentStore::CheckPresent() {
   const std::vector<uint64_t> present = SegmentNumbers(names.value());
   std::lock_guard lock(mutex_);
   for (const uint64_t number : expected) {
-    // Skip segments that were released meanwhile: their files may be deleted already.
+    // Skip segments that were released while the mutex was unlocked: their files may already be deleted.
     if (number < released_ || headers_.find(number) == headers_.end()) continue;
     if (!std::binary_search(present.begin(), present.end(), number)) {
-      return Status(Code::kIoError, PathOf(number) + ": was removed while the journal was open");
+      return Status(Code::kIoError, PathOf(number) + ": the file was removed while the journal was open");
     }
   }
   return Status();
@@ -145,7 +145,7 @@ Result<SegmentStore::Writable> SegmentStore::OpenForWriting(uint64_t number) {
   std::unique_lock lock(mutex_);
   const bool is_short = opened.status().is_short();
   if (is_short || unopened_ == number) {
-    // The background thread tries to open the segment again, and tells the writer when this succeeds.
+    // After a shortage, the background thread retries opening the segment, and notifies the writer on success.
     unopened_ = is_short ? number : 0;
     NoteSpace(lock, is_short ? opened.status() : Status());
     Notify();
@@ -176,7 +176,7 @@ bool SegmentStore::Prepared(uint64_t number) {
   PrepareAhead(number);
   std::lock_guard lock(mutex_);
   if (headers_.find(number) != headers_.end()) return number != unopened_;
-  // After an error other than a shortage, let the writer go on: OpenForWriting() tries again and reports the error.
+  // If making the segment failed without a shortage, return true: OpenForWriting() then retries and reports the error.
   return !preparing_ && tried_ >= number && !space_.is_short();
 }
 
@@ -309,8 +309,8 @@ SegmentHeader SegmentStore::NewHeader(uint64_t number) {
   return header;
 }
 
-// The functions below, up to RunOnce(), release the mutex during disk work and callbacks. Those that take `lock` expect
-// that the caller holds it.
+// The functions from here to RunOnce() unlock the mutex during disk work and callbacks. If a function takes `lock`, the
+// caller must have locked it.
 
 // Reserves disk space for one more segment.
 Status SegmentStore::Reserve(std::unique_lock<std::mutex>& lock) {
@@ -326,14 +326,14 @@ Status SegmentStore::Reserve(std::unique_lock<std::mutex>& lock) {
   const Result<uint64_t> found = Retry([&] { return FindSpace(free_segment, bytes); });
   lock.lock();
   if (found.ok()) reserved_.push_back(found.value());
-  // After a lack of descriptors or memory, keep the free segment: it can still become a segment later.
+  // If only descriptors or memory ran out, the free segment itself is fine. Put it back for a later attempt.
   if (free_segment && found.status().code() == Code::kExhausted) free_segments_.push_back(*free_segment);
   reserving_ = false;
   Notify();
   return found.status();
 }
 
-// Returns the number of a free segment that can become a segment: `free_segment`, or else a new file.
+// Finds a file of `bytes` for a future segment: `free_segment` if it is usable, or else a new file. Returns its number.
 Result<uint64_t> SegmentStore::FindSpace(std::optional<uint64_t> free_segment, uint64_t bytes) {
   const std::string& directory = options_.directory;
   const bool direct = options_.volume.direct;
@@ -418,7 +418,7 @@ bool SegmentStore::Work(std::unique_lock<std::mutex>& lock) {
   if (unopened_ != 0 && DueToRetry()) {
     TryToOpen(lock);
   } else if ((wanted_ > tried_ || DueToRetry()) && !preparing_) {
-    // During a shortage, try to make the next segment even if none was requested. Success shows that it has ended.
+    // During a shortage, try to make the next segment even if none was requested, to find out if the shortage is over.
     const uint64_t number = space_.is_short() ? std::max(wanted_, headers_.rbegin()->first + 1) : wanted_;
     // Ignore errors here: the writer tries again when it needs the segment, and then reports the error.
     if (headers_.find(number) == headers_.end()) (void)Prepare(lock, number);
@@ -446,7 +446,7 @@ void SegmentStore::CallPrepared(std::unique_lock<std::mutex>& lock) {
   lock.lock();
 }
 
-// Tests whether the segment that the writer could not open, for lack of descriptors or memory, can be opened now.
+// Tests whether segment `unopened_` can be opened now. The writer failed to open it for lack of descriptors or memory.
 void SegmentStore::TryToOpen(std::unique_lock<std::mutex>& lock) {
   SCRIPTORIUM_ASSERT(unopened_ != 0, "opening is retried only after it has failed");
   const std::string path = PathOf(unopened_);
@@ -488,8 +488,8 @@ void SegmentStore::WriteNextTrailer(std::unique_lock<std::mutex>& lock) {
   lock.lock();
 }
 
-// Removes the released segments from the journal, oldest first. If the blob store has created a file `kept-N.log` to
-// ask for segment N, the segment is renamed to that. Any other segment becomes a free segment, or is deleted.
+// Removes the released segments from the journal, oldest first. The blob store can claim segment N by creating a file
+// `kept-N.log`; the segment is then renamed to that name. Any other segment becomes a free segment, or is deleted.
 void SegmentStore::Free(std::unique_lock<std::mutex>& lock) {
   SCRIPTORIUM_ASSERT(freed_ < released_, "segments are freed only after they were released");
   const uint64_t below = released_;
@@ -516,7 +516,8 @@ void SegmentStore::Free(std::unique_lock<std::mutex>& lock) {
   }
   if (status.ok()) status = files_.SyncDirectory(options_.directory);
   lock.lock();
-  // If the directory could not be listed, no file was touched. List the segments again, so the next release frees them.
+  // If the directory could not be listed, no file was touched. Put the segments back into `headers_`, so that the next
+  // call frees them.
   if (!names.ok()) {
     for (const uint64_t number : numbers) headers_[number] = SegmentHeader();
   }

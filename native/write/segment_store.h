@@ -1,12 +1,17 @@
 // Creates and deletes the segment files of an open journal. A background thread does most of this work, so that writes
-// need not wait for it. Errors in the thread do not stop the journal, because no acknowledged data depends on this
-// work. Some unneeded segments are renamed and kept for reuse, as free segments (format/free_segment.h). A free segment
-// is not overwritten before its new name is durable. Otherwise a crash could bring back the old name with new content.
+// need not wait for it. Errors in that thread do not stop the journal, because no acknowledged data depends on it.
 //
-// A segment is made in two steps. First the store reserves disk space: it takes a free segment, or creates one. This is
-// quick, and shows whether the disk is full. Then the background thread writes the file's headers, which needs no more
-// space. If the background thread is late, the appending thread takes the first step itself. It does so before a batch
-// uses the end of the current segment, which is kept for votes in case the disk is full (block_stream.h).
+// Some unneeded segments are renamed and kept for reuse, as free segments (format/free_segment.h). A free segment is
+// not overwritten before its new name is durable. Otherwise a crash could bring back the old name with new content.
+//
+// A segment is made in two steps:
+// 1. The store reserves disk space, by picking a free segment or creating one. This is quick, and shows whether the
+//    disk is full.
+// 2. The background thread writes the file's headers, which needs no more space.
+//
+// The last bytes of the current segment are kept for votes, in case the disk is full (block_stream.h). A batch may use
+// them only after step 1 is done for the next segment. If the background thread has not done that step by then, the
+// appending thread does it.
 #ifndef SCRIPTORIUM_SEGMENT_STORE_H_
 #define SCRIPTORIUM_SEGMENT_STORE_H_
 
@@ -57,14 +62,15 @@ class SegmentStore {
   ~SegmentStore();
   Status Start();
 
-  // Returns the size in bytes with which a segment is made. The first few segments may be smaller than the rest.
+  // Returns the size in bytes that segment `number` has or will have. The first few segments may be smaller.
   uint64_t SizeOf(uint64_t number) const;
   // Returns the block range of a segment, which need not exist yet.
   Geometry GeometryOf(uint64_t number) const;
   bool Exists(uint64_t number) const;
   // Returns OK once disk space is reserved for all segments up to `number`, or an error if the disk is full.
   Status SpaceFor(uint64_t number);
-  // Returns OK, or why no new segment can be made. When this changes, OnSpace()'s callback is called, on any thread.
+  // Returns OK, or why no new segment can be made. When the result changes, the callback set by OnSpace() is called,
+  // possibly on another thread.
   Status space() const;
   void OnSpace(std::function<void()> callback);
   // Like space(), but returns OK if segment `number` exists and the last attempt to open it did not fail.
@@ -79,7 +85,7 @@ class SegmentStore {
   // Opens a segment for GroupCommit, and makes it first if necessary. Fails if the file of any segment that is still
   // needed has disappeared from the directory.
   Result<Writable> OpenForWriting(uint64_t number);
-  // Makes the segment on the calling thread, unless it exists.
+  // Makes the segment on the calling thread, unless it already exists.
   Status Ensure(uint64_t number);
   // True if OpenForWriting() would not block. If false, wait for the callback of OnPrepared() and try again.
   bool Prepared(uint64_t number);
@@ -89,11 +95,11 @@ class SegmentStore {
   Result<std::unique_ptr<File>> OpenFile(uint64_t number) {
     return files_.Open(PathOf(number), OpenMode::kReadWrite, options_.volume.direct);
   }
-  // Asks the background thread to make the segment, and returns at once.
+  // Asks the background thread to make the segment, and returns without waiting.
   void PrepareAhead(uint64_t number);
   // Call this when all blocks of a full segment are durable. Its trailer and the sector checksums are written later.
   void Finish(const Trailer& trailer, std::unique_ptr<SectorSums> sums);
-  // Frees all segments below `number` in the background. The record that says they are unneeded must be durable.
+  // Frees all segments below `number` in the background. The journal record that made them unneeded must be durable.
   void Release(uint64_t number);
   // True if the segment is unneeded. Its file may already be reused for new data, so discard what was read from it.
   bool Released(uint64_t number) const;
@@ -101,11 +107,11 @@ class SegmentStore {
   // all needed files still exist. If not, it calls the callback of OnLost().
   void Written();
   void OnLost(std::function<void(const Status&)> callback);
-  // Removes all free segments in the background. Call this when the disk has no room for blocks.
+  // Deletes the files of all free segments in the background. Call this when a write fails because the disk is full.
   void GiveUpFreeSegments();
   // Wakes the background thread: new records are durable, so the callback set by OnIdle() may have work.
   void Wake();
-  // Sets a callback that the idle background thread calls. The callback returns true if it may have more to do.
+  // Sets a callback that the background thread calls when idle. The callback returns true if it may have more work.
   void OnIdle(std::function<bool()> callback);
   // Does one piece of background work; returns false if there was none. Call this only if there is no thread.
   bool RunOnce();
@@ -160,12 +166,12 @@ class SegmentStore {
   std::function<void(const Status&)> on_lost_;
   std::atomic<bool> written_{false};  // True if blocks were written since the last check that their files still exist.
   Space::Clock::time_point next_poll_ = Space::Clock::time_point::max();
-  uint64_t notices_ = 0;           // Counts calls of Notify(), so that the background thread misses none.
+  uint64_t notices_ = 0;           // Counts calls of Notify(), so that the background thread misses no wake-up.
   bool preparing_ = false;         // True while a thread makes a segment.
   bool reserving_ = false;         // True while a thread reserves disk space.
-  std::deque<uint64_t> reserved_;  // Numbers of the free segments that will be the next segments.
-  bool reservation_failed_ =
-      false;  // True if the last attempt to make a segment hit a shortage although its file was reserved.
+  std::deque<uint64_t> reserved_;  // Numbers of the free segments that will become the next segments.
+  // True if the last attempt to make a segment ran out of a resource, although disk space had been reserved for it.
+  bool reservation_failed_ = false;
   uint64_t next_new_free_segment_ = kFirstNewFreeSegment;
   struct Finished {
     Trailer trailer;

@@ -7,7 +7,7 @@ namespace scriptorium {
 namespace {
 
 constexpr uint64_t kReservedBlocks = 256;
-// Reserve at most 1/8 of a segment for terms, votes and truncations. Else small segments have no room for log entries.
+// The reserve takes at most 1/8 of a segment. Otherwise a small segment would have no room left for log entries.
 constexpr uint64_t kLargestShare = 8;
 
 }  // namespace
@@ -22,7 +22,7 @@ bool Space::Tried(const Status& made, Clock::time_point now) {
     shortage_ = Status();
     pause_ = kFirstPause;
   } else if (is_short()) {
-    next_try_ = now + pause_;  // Another error does not show whether the shortage has ended. Pause, and try again.
+    next_try_ = now + pause_;  // An unrelated error does not show whether the shortage has ended, so retry later.
   }
   return is_short() != lacked;
 }

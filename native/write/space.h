@@ -1,6 +1,6 @@
-// Remembers whether writing is held up by a shortage of disk space, file descriptors or memory, and when to try again.
-// Only an attempt shows whether a shortage has ended, so the class stores the last result. The pause between attempts
-// doubles from 0.1 to 5 seconds. Not thread-safe.
+// Remembers whether the journal cannot write because of a shortage of disk space, file descriptors or memory, and when
+// to try again. Only another attempt can show that a shortage has ended, so the class stores the result of the last
+// attempt. The pause between attempts doubles from 0.1 to 5 seconds. Not thread-safe.
 #ifndef SCRIPTORIUM_SPACE_H_
 #define SCRIPTORIUM_SPACE_H_
 
@@ -18,10 +18,10 @@ class Space {
   // Records the result of an attempt to write or to make a segment. Returns true if a shortage has begun or ended.
   // An error that is not a shortage only delays the next attempt.
   bool Tried(const Status& made, Clock::time_point now);
-  // Call this after files were freed. The next attempt is then due at once.
+  // Call this after disk space was freed. The next attempt is then due immediately.
   void Freed();
 
-  // Returns NO_SPACE or RESOURCE_EXHAUSTED with the cause while resources are missing, else OK.
+  // Returns NO_SPACE or RESOURCE_EXHAUSTED, with the cause, during a shortage. Otherwise returns OK.
   const Status& shortage() const { return shortage_; }
   bool is_short() const { return !shortage_.ok(); }
   Clock::time_point next_try() const { return next_try_; }

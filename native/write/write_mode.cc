@@ -32,8 +32,8 @@ Status Try(WriteQueue& queue, File& scratch, uint32_t alignment) {
 
 Status CheckSynced(const Volume& volume, WriteMode mode) {
   if (mode == WriteMode::kSync || volume.syncs_writes || volume.forgets) return Status();
-  return Status(Code::kBadOption, std::string(WriteModeName(mode)) + " is not known to sync what it writes on " +
-                                      volume.file_system + "; fdatasync does");
+  return Status(Code::kBadOption, "the write mode " + std::string(WriteModeName(mode)) +
+                                      " may not make writes durable on " + volume.file_system + "; use fdatasync");
 }
 
 Result<ChosenQueue> ChooseQueue(FileSystem& files, const std::string& directory, const Volume& volume,
@@ -48,21 +48,22 @@ Result<ChosenQueue> ChooseQueue(FileSystem& files, const std::string& directory,
   }
   Result<std::unique_ptr<File>> scratch =
       files.Open(JoinPath(directory, kPrepareName), OpenMode::kCreateOrReplace, volume.direct);
-  // Without free descriptors or memory, no write mode can be tested. Report that instead of choosing a slower mode.
+  // If the process is out of descriptors or memory, no write mode can be tested. Return that error, and do not fall
+  // back to a slower mode.
   if (!scratch.ok() && (wanted || scratch.status().code() == Code::kExhausted)) return scratch.status();
   for (const WriteMode mode : {WriteMode::kRing, WriteMode::kDataSync}) {
     if (!scratch.ok() || (wanted && mode != *wanted)) continue;
     Result<ChosenQueue> chosen = Make(files, mode, depth);
     const Status status =
         chosen.ok() ? Try(*chosen.value().queue, *scratch.value(), volume.alignment) : chosen.status();
-    // A full disk refuses the test write only after the system has accepted the write mode. So the mode works.
+    // A "disk full" error also shows that the mode works, because the kernel checks the mode before the free space.
     if (status.ok() || (chosen.ok() && status.code() == Code::kNoSpace)) return chosen;
     // If io_uring lacks memory for its requests, the next mode may still work, because it needs no such memory.
     const bool tries_next = !wanted && mode == WriteMode::kRing && chosen.ok();
     if (status.code() == Code::kExhausted && !tries_next) return status;
     if (!wanted) continue;
     const Code code = chosen.ok() ? status.code() : Code::kBadOption;
-    return Status(code, directory + ": " + WriteModeName(mode) + " does not work there: " + status.message());
+    return Status(code, directory + ": the write mode " + WriteModeName(mode) + " does not work: " + status.message());
   }
   return Make(files, WriteMode::kSync, depth);
 }

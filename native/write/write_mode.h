@@ -1,5 +1,5 @@
 // Chooses how a journal makes its blocks durable: with io_uring, with a synchronous write, or with a write followed by
-// fdatasync. The first mode wins that is known to sync on the directory's file system and that passes a test write.
+// fdatasync. It takes the first of these that is known to sync on the directory's file system and passes a test write.
 #ifndef SCRIPTORIUM_WRITE_MODE_H_
 #define SCRIPTORIUM_WRITE_MODE_H_
 
@@ -12,7 +12,7 @@
 namespace scriptorium {
 
 // Upper limit for the number of concurrent block writes. An io_uring is always created with this many entries, so that
-// an open journal's limit can be raised. A smaller ring would save no memory.
+// the option blocksInFlight can be raised while the journal is open. A smaller ring would save no memory.
 inline constexpr uint32_t kMaxBlocksInFlight = 64;
 
 struct ChosenQueue {
@@ -21,10 +21,12 @@ struct ChosenQueue {
   uint32_t depth = 1;  // Maximum number of concurrent writes.
 };
 
-// Returns BAD_OPTION if the file system might not sync in this mode. No test write shows this, for example on FUSE.
+// Returns BAD_OPTION unless writes in `mode` are known to be synced on this file system. A test write cannot replace
+// this check: on FUSE, for example, the write may succeed without being synced.
 Status CheckSynced(const Volume& volume, WriteMode mode);
 
-// Returns BAD_OPTION if `directory` does not support the write mode `wanted`. An empty `wanted` selects the best mode.
+// Creates the queue for the write mode `wanted`, or for the best mode if `wanted` is empty. Returns BAD_OPTION if
+// `directory` does not support `wanted`.
 Result<ChosenQueue> ChooseQueue(FileSystem& files, const std::string& directory, const Volume& volume,
                                 std::optional<WriteMode> wanted, uint32_t depth);
 

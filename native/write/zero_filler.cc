@@ -1,4 +1,5 @@
-// Implements ZeroFiller (zero_filler.h). A "piece" is one write of zeros.
+// Implements ZeroFiller, which writes zeros ahead of the journal's blocks to make their syncs cheaper (zero_filler.h).
+// A "hole" is a part of a segment file that has never been written. A "piece" is one write of zeros into a hole.
 #include "write/zero_filler.h"
 
 #include <algorithm>
@@ -9,13 +10,13 @@
 namespace scriptorium {
 namespace {
 
-// The size of the next piece is updated after this many blocks. Larger, rarer pieces raised the tail latency of blocks.
+// A piece becomes due at most once per this many blocks. Larger, rarer pieces made the slowest block writes slower.
 constexpr uint32_t kBlocksPerPiece = 10;
-// Bytes of zeros to write for each 100 bytes of small blocks. The next segment is made when a quarter of the current
-// one is used, and must be filled during the other three quarters. So this must be more than 133.
+// Bytes of zeros to write for each 100 bytes of small blocks. The next segment is created when the current segment is a
+// quarter full, and must be zeroed while the other three quarters are written. So this must exceed 100 / (3/4) = 133.
 constexpr uint32_t kZerosPercent = 160;
-// Minimum size of a piece in the segment that is being written. Such a piece makes the next block's write flush the
-// file's metadata, so these pieces must be rare.
+// Minimum size of a piece in the current segment. Each such piece changes the file's metadata, which the next block's
+// write must then flush. The minimum size keeps these extra flushes rare.
 constexpr uint32_t kMinNearPieceBytes = 256 << 10;
 // Maximum size of a piece. If the background thread is late, it must not catch up in one burst that delays blocks.
 constexpr uint32_t kMaxPieceBytes = 768 << 10;
@@ -45,7 +46,7 @@ void ZeroFiller::Count(uint32_t block_bytes) {
   if (IsDue()) segments_.Wake();
 }
 
-// Returns where to look for the next hole. Callers of Next() and IsDue() must hold the mutex.
+// Returns the position at which to look for the next hole. Callers of Next() and IsDue() must hold the mutex.
 Position ZeroFiller::Next() const {
   return std::max(filled_, Position{reserved_.segment, reserved_.offset + kGapBytes});
 }
@@ -59,15 +60,15 @@ bool ZeroFiller::Step() {
   const uint32_t bytes = std::exchange(earned_, 0);
   if (!segments_.Exists(from.segment)) return false;
   lock.unlock();
-  // After an error, leave the rest of the segment as it is: blocks can be written without zeros.
+  // If the segment has no more holes, go on to the next segment. Do the same after an error: zeros are optional.
   const Position reached = Fill(from, bytes).value_or(Position{from.segment + 1, 0});
   lock.lock();
   filled_ = reached;
   return true;
 }
 
-// Writes a piece into the first hole at or after `from`. Returns where to continue, or nothing if the segment has no
-// more holes or an error occurred.
+// Writes a piece into the first hole at or after `from`. Returns the position at which to continue, or std::nullopt if
+// the segment has no more holes or an error occurred.
 std::optional<Position> ZeroFiller::Fill(Position from, uint32_t bytes) {
   const Volume& volume = segments_.options().volume;
   Result<std::unique_ptr<File>> file = segments_.OpenFile(from.segment);
@@ -82,13 +83,13 @@ std::optional<Position> ZeroFiller::Fill(Position from, uint32_t bytes) {
   if (!BeginPiece({from.segment, static_cast<uint32_t>(begin)})) return from;
   Status status = WriteFully(*file.value(), zeros_->data(), end - begin, begin, volume.alignment);
   EndPiece();
-  // Zeros need not be durable. But if they stayed in the page cache, the sync of a block would have to write them all.
+  // Zeros need not be durable, but if they stayed in the page cache, the next block's sync would have to flush them.
   if (status.ok() && !volume.direct) status = file.value()->DataSync();
   if (!status.ok()) return std::nullopt;
   return Position{from.segment, static_cast<uint32_t>(end)};
 }
 
-// Announces a piece at `at`, so that no block is written there meanwhile. Returns false if blocks have reached `at`.
+// Keeps blocks from being written at or after `at` until EndPiece(). Returns false if blocks have reached `at`.
 bool ZeroFiller::BeginPiece(Position at) {
   const std::lock_guard lock(mutex_);
   SCRIPTORIUM_ASSERT(!piece_ && !refused_, "one piece of zeros is written at a time");

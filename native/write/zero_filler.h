@@ -1,10 +1,10 @@
-// Writes zeros ahead of the log while its blocks are small.
+// Speeds up small writes to the journal, by filling the unused part of a segment with zeros in advance.
 //
 // A new segment is only reserved disk space: a hole, which reads as zeros. A durable write into a hole also changes the
-// file's metadata, and so costs a second flush. Writing zeros first avoids that, but the disk gets each byte twice.
-// That pays off only for small blocks. So each small block adds to a budget of zeros. The segment store's background
-// thread spends the budget in single writes, called pieces. Each piece goes into the first hole ahead of the log: in
-// the current segment, or else in the next one.
+// file's metadata, and so costs a second flush. Writing zeros first avoids that flush, but every byte is then written
+// twice, which pays off only for small blocks. So each small block adds to a budget of zeros to write. The segment
+// store's background thread spends the budget; one write of zeros is called a piece. Each piece goes into the first
+// hole after the end of the log: in the current segment, or else in the next one.
 //
 // Zeros only replace holes, so they never change what a file reads as, and recovery need not know about them. The only
 // danger is that a piece overwrites a block. So the writer calls Reserve() before it writes each block.
@@ -26,20 +26,20 @@ class ZeroFiller {
  public:
   // Blocks are small if their average size is below this.
   static constexpr uint32_t kLargeBlockBytes = 32 << 10;
-  // Zeros keep this distance from the log, so that the log does not reach a piece while the piece is being written.
+  // Pieces start at least this far after the end of the log, so that the log does not reach a piece in mid-write.
   static constexpr uint32_t kGapBytes = 512 << 10;
 
-  // `end` is where the log ends now. `on_free` is called, on any thread, when a refused Reserve() can be repeated.
+  // `end` is where the log ends now. `on_free` is called, on any thread, when a refused Reserve() can be retried.
   ZeroFiller(SegmentStore& segments, Position end, std::function<void()> on_free)
       : segments_(segments), on_free_(std::move(on_free)), reserved_(end) {}
 
-  // Keeps zeros away from everything before `end`. Returns false if a piece is being written there right now.
+  // Forbids zeros before `end`. Returns false if a piece is being written there right now.
   bool Reserve(Position end);
   // Blocks until the piece that made Reserve() return false is written.
   void AwaitPiece();
   // Call this for each durable block. Small blocks add to the budget of zeros.
   void Count(uint32_t block_bytes);
-  // Writes one piece; returns false if none is due. Only the journal's background work calls this.
+  // Writes one piece, or returns false if no piece is due. Only the segment store's background thread calls this.
   bool Step();
 
  private:
@@ -55,10 +55,10 @@ class ZeroFiller {
 
   std::mutex mutex_;
   std::condition_variable piece_ended_;
-  Position reserved_;              // Blocks may be written up to this position, so zeros must not.
+  Position reserved_;              // Blocks may be written up to this position. Zeros may be written only after it.
   Position filled_{};              // No hole before this position is worth filling.
   std::optional<Position> piece_;  // Start of the piece that is being written.
-  bool refused_ = false;           // True if a reservation was refused because of this piece.
+  bool refused_ = false;           // True if Reserve() has returned false because of `piece_`.
   uint32_t earned_ = 0;            // The budget: size of the next piece in bytes.
   uint32_t blocks_ = 0;            // Number of blocks since the budget was last updated.
   uint32_t bytes_ = 0;             // Total size of these blocks.

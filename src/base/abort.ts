@@ -7,7 +7,8 @@
 const callbacksOf = new WeakMap<AbortSignal, Set<() => void>>();
 
 /**
- * Calls `callback` when `signal` is aborted, unless it is aborted already. Returns a function that cancels the call.
+ * Calls `callback` when `signal` is aborted. If `signal` is already aborted, `callback` is never called. Returns a
+ * function that unregisters `callback`.
  * @example const cancel = onAbort(signal, () => console.log('the caller is gone'));
  */
 export function onAbort(signal: AbortSignal | undefined, callback: () => void): () => void {

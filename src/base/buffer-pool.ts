@@ -31,7 +31,7 @@ export class BufferPool {
     return buffer;
   }
 
-  /** Returns a buffer that came from `take` to the pool. The buffer and its views must not be used afterwards. */
+  /** Puts a buffer from `take` back into the pool. The buffer and its views must not be used afterwards. */
   give(buffer: Buffer): void {
     if (buffer.length < MIN_POOLED_BYTES || this.#idleBytes + buffer.length > this.#maxIdleBytes) return;
     this.#idleBytes += buffer.length;

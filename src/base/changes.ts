@@ -10,7 +10,10 @@ const changes = channel('scriptorium:change');
 /** Notifies all listeners in this thread, synchronously. */
 export const announceChange = (): void => changes.publish(null);
 
-/** Calls `listener` at each change. The server is in the middle of its work then, so read its state only later. */
+/**
+ * Calls `listener` at each change. The call comes while the server is in the middle of an update, so the listener must
+ * defer reading the server's state.
+ */
 export const onChange = (listener: () => void): void => changes.subscribe(listener);
 
 /** Resolves with true after the next change, or with false after `millis`. */

@@ -3,7 +3,10 @@ import { bootMillis } from './addon/addon.ts';
 
 /** Time and timers, which a test or a simulator can replace. */
 export interface Clock {
-  /** Milliseconds since boot, with fractions. It includes suspended time, so a lease expires during a suspend (R22). */
+  /**
+   * Milliseconds since boot, with fractions. It keeps counting while the machine is suspended, so that a leader's lease
+   * expires during a suspend (R22).
+   */
   now(): number;
   /** Whole milliseconds since 1970 on the system clock, which may jump. Use it for timestamps, never for timeouts. */
   wallMillis(): number;
@@ -39,7 +42,7 @@ export const systemClock: Clock = {
   },
 };
 
-/** The length of one step of `setStallAwareTimeout`. A stall of any length uses up only one step of the timeout. */
+/** `setStallAwareTimeout` waits in steps of this length. A stall, however long, therefore counts as only one step. */
 const LONGEST_TURN_MILLIS = 50;
 
 /**

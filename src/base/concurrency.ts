@@ -26,8 +26,8 @@ export class Semaphore {
 
   /**
    * Runs `work`, and holds `weight` permits until it ends. The work starts as soon as at least one permit is free, so
-   * the limit may be exceeded by less than `weight`. If `signal` is aborted before then, the call rejects and the work
-   * never runs.
+   * the limit may be exceeded by up to `weight - 1`. If `signal` is aborted before the work starts, the call rejects
+   * and the work never runs.
    */
   async run<T>(weight: number, work: () => Promise<T>, signal?: AbortSignal): Promise<T> {
     signal?.throwIfAborted();

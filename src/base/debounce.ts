@@ -1,7 +1,7 @@
 /**
- * Decides when to report a changed value to the operator, so that a flapping value does not flood the log. A new value
- * is reported once it has lasted for a second. If the value keeps changing, each report doubles this delay, up to a
- * minute. Ten minutes without a report reset the delay.
+ * Decides when to report a changed value to the operator, so that a flapping value does not flood the log output. A new
+ * value is reported once it has stayed the same for a delay of one second. If the value keeps changing, each report
+ * doubles that delay, up to a minute. After ten minutes without a report, the delay returns to one second.
  */
 const MIN_MILLIS = 1000;
 const MAX_MILLIS = 60_000;
@@ -14,15 +14,15 @@ export class Debounce<T> {
   #reportedAt = Number.NEGATIVE_INFINITY;
   #delayMillis = MIN_MILLIS;
 
-  /** `reported` is the value that needs no report at startup, such as "no error". */
+  /** `reported` is the initial value, such as "no error". It counts as already reported. */
   constructor(reported: T) {
     this.#reported = reported;
     this.#seen = reported;
   }
 
   /**
-   * Records the current value, and returns true if the caller should report it now. `now` is in milliseconds. An urgent
-   * value has to last only the minimum delay.
+   * Records the current value, and returns true if the caller should report it now. `now` is in milliseconds. With
+   * `isUrgent`, the delay is one second even if the value has been flapping.
    */
   shouldReport(value: T, now: number, isUrgent = false): boolean {
     if (value !== this.#seen) this.#since = now;

@@ -1,6 +1,6 @@
 /** A latency histogram, whose percentiles and buckets can be read at any time. */
 
-/** Each power of two is divided into 16 equal steps, so a percentile is wrong by 6 % at most. */
+/** Each range from 2^n to 2^(n+1) µs is divided into 16 equal buckets, so a percentile is off by at most 6 %. */
 const STEP_BITS = 4;
 const STEPS = 2 ** STEP_BITS;
 const MAX_MICROS = 2 ** 31 - 1;
@@ -55,7 +55,7 @@ export class Durations {
     return sum;
   }
 
-  /** The duration that `percent` of all durations do not exceed, in microseconds; 0 if there are none. */
+  /** Returns the given percentile (0 to 100) of the durations, in microseconds. Returns 0 if nothing was recorded. */
   percentile(percent: number): number {
     let left = Math.max(1, (this.#count * percent) / 100);
     for (let bucket = 0; bucket < LENGTH; bucket += 1) {
@@ -65,7 +65,7 @@ export class Durations {
     return 0;
   }
 
-  /** Returns a histogram of the durations recorded since `earlier` was made by calling `copy` on this histogram. */
+  /** Returns a histogram of only the durations that were recorded after `earlier`, a `copy` of this histogram. */
   since(earlier: Durations): Durations {
     const recent = new Durations();
     for (let bucket = 0; bucket < LENGTH; bucket += 1) {
@@ -78,7 +78,7 @@ export class Durations {
     return recent;
   }
 
-  /** Returns the non-empty buckets as plain data, which maps each bucket's middle in microseconds to its count. */
+  /** Returns the non-empty buckets as plain data: each key is a bucket's midpoint in microseconds, with its count. */
   histogram(): Record<number, number> {
     const counts: Record<number, number> = {};
     for (let bucket = 0; bucket < LENGTH; bucket += 1)

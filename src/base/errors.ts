@@ -7,7 +7,7 @@
 /** Whether the failed operation took effect. `unknown`: it may have taken effect, or may still do so. */
 export type Outcome = 'not-executed' | 'executed' | 'unknown';
 
-/** What holds for all errors with one code. */
+/** The properties that all errors with the same code share. */
 export interface ErrorEntry {
   /** Whether a command that fails with this code took effect. */
   readonly outcome: Outcome;
@@ -306,8 +306,8 @@ export class ScriptoriumError extends Error {
   /** True if the same call may succeed later, without any other change. */
   readonly retriable: boolean;
   /**
-   * With INDEX_TAKEN, the index that the next entry or record will get. With a RANGE_GONE that `truncateSuffix` caused,
-   * the first index that was removed.
+   * With INDEX_TAKEN, the index that the next entry or record will get. With RANGE_GONE, if `truncateSuffix` removed
+   * the entries, the index of the first removed entry.
    */
   declare readonly nextIndex?: number;
   /** With INVALID_INPUT, the reasons why the input does not match its schema. */

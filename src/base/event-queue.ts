@@ -16,7 +16,10 @@ export class EventQueue<Event> {
     return this.#events.length === 0;
   }
 
-  /** Adds an event and handles all waiting events. Returns false if an earlier call is already handling them. */
+  /**
+   * Adds an event and handles all waiting events. If called from within the handler, only queues the event and returns
+   * false.
+   */
   push(event: Event): boolean {
     if (this.#handling) {
       this.#events.push(event);

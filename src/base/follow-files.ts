@@ -1,6 +1,6 @@
 /**
- * Detects changes to files by polling their metadata. File system events would not work, because a deployment may
- * replace the whole directory that is being watched.
+ * Detects changes to files, such as TLS certificates, so that a running server can reload them. It polls the files'
+ * metadata. File system events would not work, because a deployment may replace the whole directory that is watched.
  */
 import { stat } from 'node:fs/promises';
 

@@ -9,7 +9,7 @@ const MAX_WAITING_BYTES = 1024 * 1024;
 const RETRY_MILLIS = 100;
 
 export class LineOutput {
-  /** Called when a full pipe or disk accepts lines again, with the number of writes that were dropped meanwhile. */
+  /** Called when a full pipe or disk accepts lines again, with the number of writes dropped while it was full. */
   onResumed: ((count: number) => void) | null = null;
   readonly #descriptor: number;
   #waiting: Buffer[] = [];
@@ -36,14 +36,14 @@ export class LineOutput {
     if (this.#writing === null) this.#next();
   }
 
-  /** Tries once to write all waiting lines. Call this only when the process is about to end. */
+  /** Tries once to write all waiting lines. Call this only when the process is about to exit. */
   flush(): void {
     let rest = Buffer.concat([this.#writing ?? Buffer.alloc(0), ...this.#waiting]);
     this.#waiting = [];
     try {
       while (rest.length > 0) rest = rest.subarray(writeSync(this.#descriptor, rest));
     } catch {
-      // Give up: the output accepts nothing, and the process must end.
+      // Give up: the output accepts nothing, and the process must exit.
     }
   }
 
@@ -93,8 +93,9 @@ function makeNonBlocking(descriptor: number): void {
 }
 
 /**
- * Makes the outputs non-blocking again. Call it after starting a child process that inherits an output, as esbuild 0.28
- * does with standard error. Node.js switches an inherited descriptor to blocking mode, which affects this process too.
+ * Makes standard output and standard error non-blocking again. Call it after starting a child process that inherits one
+ * of them, as esbuild 0.28 inherits standard error. Node.js switches a descriptor to blocking mode when a child
+ * inherits it, and parent and child share that mode.
  */
 export function restoreNonBlocking(): void {
   for (const descriptor of new Set(sockets.map((it) => it.descriptor))) makeNonBlocking(descriptor);
@@ -110,7 +111,7 @@ function withoutBlocking(descriptor: number): number {
   try {
     return openSync(`/proc/self/fd/${descriptor}`, O_WRONLY | O_APPEND | O_NONBLOCK | O_NOCTTY);
   } catch {
-    // Opening the output again as non-blocking fails for sockets. So make the original descriptor non-blocking.
+    // A socket cannot be opened a second time. Fall back to making the original descriptor non-blocking.
   }
   makeNonBlocking(descriptor);
   return descriptor;

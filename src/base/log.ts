@@ -1,11 +1,14 @@
-/** Structured logs. The library logs nothing unless given a `Logger`. The command line uses pino. Never log secrets. */
+/**
+ * The interface for structured logging. The library logs nothing unless it is given a `Logger`. The command line
+ * passes a pino logger. Never log secrets.
+ */
 
 export interface Logger {
   /** Details that help to find a fault. */
   debug(fields: object, message: string): void;
   /** A normal event, such as an election. */
   info(fields: object, message: string): void;
-  /** Something has gone wrong, and the server goes on. */
+  /** Something has gone wrong, but the server keeps running. */
   warn(fields: object, message: string): void;
   /** Something has failed and needs attention. */
   error(fields: object, message: string): void;

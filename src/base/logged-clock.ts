@@ -1,7 +1,7 @@
 /**
  * The clock from which a leader takes the timestamps of log entries.
  *
- * Timestamps fire timers and expire data, which cannot be undone, so one machine's wrong clock must not decide them.
+ * Timestamps fire timers and expire data, which cannot be undone, so one server's wrong clock must not decide them.
  * This clock therefore advances by elapsed (monotonic) time, and is corrected only by what a majority of the scribes
  * report as their time of day. Timestamps never decrease. If the log's timestamps are ahead of the true time, they
  * advance 10 % more slowly until the true time has caught up.
@@ -9,8 +9,8 @@
 import type { Clock } from './clock.ts';
 
 /**
- * The scribes' reports are slightly old when they arrive. So this machine's own clock is used as the more precise
- * source, as long as it is within this distance of the time that the scribes agree on.
+ * The scribes' reports are slightly old when they arrive, so the local clock is more precise. It is used as long as it
+ * is within this distance of the time that the scribes agree on.
  */
 const NEAR_MILLIS = 1000;
 /** If the scribes' time appears to go back by at most this much, their reports may only have been delayed. */
@@ -37,7 +37,7 @@ export class LoggedClock {
   #latestOffset = Number.POSITIVE_INFINITY;
   /** The `Clock.now` of the last call of `bound`. */
   #boundedAt = 0;
-  /** False until a majority of the scribes has reported its time, or an entry was stamped. */
+  /** Becomes true when a majority of the scribes has reported its time, or when `stamp` is first called. */
   #isSet = false;
   /** The latest timestamp in the log. `#loggedAt` is the `Clock.now` at which this worker created or received it. */
   #loggedMillis = Number.NEGATIVE_INFINITY;
@@ -50,7 +50,7 @@ export class LoggedClock {
 
   /**
    * Returns the timestamp that a new entry would get now, in whole milliseconds since 1970. Until the scribes have
-   * reported their time, the result relies on this machine's clock.
+   * reported their time, the result relies on the local clock.
    */
   now(): number {
     return Math.floor(this.#read(this.#clock.now()));
@@ -63,7 +63,7 @@ export class LoggedClock {
    * Returns the timestamp for a new entry. `atLeastMillis` is the latest timestamp in the log, or 0 if it has none yet.
    */
   stamp(atLeastMillis: number): number {
-    // In a new cluster whose scribes have not reported their time, this machine's clock is the only source.
+    // In a new cluster whose scribes have not reported their time, the local clock is the only source.
     if (atLeastMillis === 0 && !this.#isSet) this.observeTimestamp(this.#clock.wallMillis());
     if (atLeastMillis > this.#loggedMillis) this.observeTimestamp(atLeastMillis);
     const at = this.#clock.now();
@@ -73,7 +73,7 @@ export class LoggedClock {
     return Math.floor(this.#loggedMillis);
   }
 
-  /** Takes the timestamp of a logged entry into account. The entry may be old, so it is only a lower bound. */
+  /** Takes the timestamp of a logged entry as a lower bound for the current time. The entry may be old. */
   observeTimestamp(timestampMillis: number): void {
     const at = this.#clock.now();
     this.#offset = Math.max(this.#offset, Math.min(timestampMillis - at, this.#latestOffset));

@@ -2,17 +2,17 @@
  * The settings of a state machine, such as a price or a limit, as the text that is stored with its code.
  *
  * A state machine must give the same results on every worker and in every replay, so it cannot read values from its
- * host. Its settings are therefore part of the identity of its code, which workers compare by a hash. Equal settings
- * must always have the same hash, or else every restart would look like a deploy of new code. This file gives settings
- * a canonical form: JSON without white space, with the keys of each object sorted. It refuses every value that JSON
- * would change or lose.
+ * environment. Its settings are therefore stored with its code, and are included in the hash that identifies the code.
+ * Equal settings must always have the same hash, or else every restart would look like a deploy of new code. This file
+ * gives settings a canonical form: JSON without white space, with the keys of each object sorted. It refuses every
+ * value that JSON would change or lose.
  */
 import { ScriptoriumError } from './errors.ts';
 
 /**
- * The settings of a state machine: an object of strings, finite numbers, booleans, `null`, arrays and further objects.
- * A field that is `undefined` counts as absent. As JSON they have at most 16 KiB. They are stored with the log, so they
- * must hold no secret.
+ * The settings of a state machine: an object of strings, finite numbers, booleans, `null`, arrays and nested objects.
+ * A field that is `undefined` counts as absent. The settings must be at most 16 KiB as JSON. They are stored with the
+ * log, so they must not contain secrets.
  */
 export type MachineSettings = Readonly<Record<string, unknown>>;
 
@@ -30,7 +30,7 @@ export function encodeSettings(settings: unknown, name = 'settings'): string | u
   if (!isPlainObject(settings)) refuse(`${name} must be a plain object, such as { priceCents: 500 }`);
   let charactersLeft = MAX_SETTINGS_BYTES;
   const tooLarge = (): never =>
-    refuse(`${name} may have at most ${MAX_SETTINGS_BYTES} bytes as JSON; keep larger tables in the state`);
+    refuse(`${name} must be at most ${MAX_SETTINGS_BYTES} bytes as JSON; keep larger tables in the state`);
   const write = (value: unknown, path: string, depth: number): string => {
     // Every value takes at least one character. Counting values stops the walk early if the object is far too large.
     if (--charactersLeft < 0) tooLarge();
@@ -50,14 +50,14 @@ export function encodeSettings(settings: unknown, name = 'settings'): string | u
   return text === NONE ? undefined : text;
 }
 
-/** Returns a new copy of the settings that `encodeSettings` has written. It is frozen at every level. */
+/** Parses the output of `encodeSettings`. Returns a new, deeply frozen object. */
 export const decodeSettings = (text: string | undefined): MachineSettings =>
   JSON.parse(text ?? NONE, (_key, value) => Object.freeze(value));
 
 /**
  * Returns the argument to pass to a state machine's factory. Without settings it is undefined rather than `{}`, so that
- * the factory's default parameter applies. Code in existing logs was called that way, and must replay with the same
- * results.
+ * the factory's default parameter applies. Do not change this: the code in existing logs was called with undefined, and
+ * must replay with the same results.
  */
 export const factoryArgumentOf = (text: string | undefined): MachineSettings | undefined =>
   text === undefined ? undefined : decodeSettings(text);
@@ -76,7 +76,7 @@ const isScalar = (value: unknown): boolean =>
 
 /**
  * Returns true for an object literal or an object without a prototype. It does not compare with `Object.prototype`,
- * because a test runner may run code in a realm that has its own.
+ * because a test runner may run code in a separate realm (a `vm` context) with a different `Object.prototype`.
  */
 export function isPlainObject(value: unknown): value is Record<string, unknown> {
   if (typeof value !== 'object' || value === null) return false;

@@ -9,7 +9,7 @@ import { ScriptoriumError } from './errors.ts';
 
 /** Which values an option or an argument may have. */
 export interface Rule {
-  /** Describes the allowed values, such as "a number". The error message ends with "give" and this text. */
+  /** Describes the allowed values, such as "a number". An error message uses it like this: "…; give a number". */
   readonly expected: string;
   /** True if the value is allowed. */
   accepts(value: unknown): boolean;
@@ -40,7 +40,7 @@ export const OBJECT = rule('an object', (value) => typeof value === 'object' && 
 
 export const integer = (min: number, max = Number.MAX_SAFE_INTEGER): Rule =>
   rule(
-    `a whole number from ${min}${max === Number.MAX_SAFE_INTEGER ? ' on' : ` to ${max}`}`,
+    `a whole number ${max === Number.MAX_SAFE_INTEGER ? `of at least ${min}` : `from ${min} to ${max}`}`,
     (value) => Number.isInteger(value) && (value as number) >= min && (value as number) <= max,
   );
 
@@ -80,7 +80,7 @@ function malformed(name: string, value: unknown, { expected }: Rule): Scriptoriu
 
 /**
  * Checks that the argument `name` follows the rule.
- * @throws BAD_OPTION, with what to give instead.
+ * @throws BAD_OPTION, with a message that describes the allowed values.
  */
 export function checkArgument(name: string, value: unknown, wanted: Rule): void {
   if (!wanted.accepts(value)) throw malformed(name, value, wanted);
@@ -124,7 +124,7 @@ function distance(left: string, right: string): number {
   return previous[right.length]!;
 }
 
-/** Suggests a correction for a misspelt name, as an addition to a message. Empty if no known name is near. */
+/** Returns a suffix for an error message that suggests a known name for a misspelt one. Empty if none is similar. */
 export function nearest(name: string, known: readonly string[]): string {
   const ranked = known
     .map((candidate) => ({ candidate, edits: distance(name, candidate) }))

@@ -1,4 +1,4 @@
-/** Runs an asynchronous task periodically. The pause starts when a run has ended, so runs never overlap. */
+/** Runs an asynchronous task periodically. The interval is counted from the end of each run, so runs never overlap. */
 import { systemClock } from './clock.ts';
 
 /** Calls a function repeatedly until `stop` is called. */

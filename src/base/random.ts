@@ -1,4 +1,7 @@
-/** The only source of randomness. The code in src/core is given a `random` function, so that tests can control it. */
+/**
+ * Randomness for the whole code base, which must use no other source. src/core does not import this file. It is passed
+ * a `random` function instead, so that tests can control its random numbers.
+ */
 import { randomBytes } from 'node:crypto';
 
 /** Returns a random number in [0, 1). Use it to spread timeouts, never for secrets. */

@@ -1,4 +1,4 @@
-/** Checks that the JavaScript runtime can run a server. Bun, Deno and bundles can only run a client. */
+/** Checks that the JavaScript runtime can run a server. Bun, Deno and bundled applications can run only a client. */
 import { addon, RUNTIME } from './addon/addon.ts';
 import { ScriptoriumError } from './errors.ts';
 
@@ -10,6 +10,6 @@ export { RUNTIME };
  */
 export function checkServerRuntime(): void {
   if (RUNTIME !== 'Node.js')
-    throw new ScriptoriumError('BAD_OPTION', `${RUNTIME} can be a client; run scribes and workers with Node.js`);
+    throw new ScriptoriumError('BAD_OPTION', `${RUNTIME} can be a client only; run scribes and workers with Node.js`);
   addon();
 }

@@ -1,4 +1,4 @@
-/** Statistics that summarize several values. */
+/** Sum, mean and median of a list of numbers. */
 
 export const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
 

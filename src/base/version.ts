@@ -1,2 +1,5 @@
-/** The version of this package. It is repeated here because a bundle has no package.json. A test compares the two. */
+/**
+ * The version of this package. It is not read from package.json, which a bundled program does not have. A test checks
+ * that the two versions match.
+ */
 export const VERSION: string = '0.2.0';

@@ -23,7 +23,8 @@ const NAMES = {
 };
 
 /**
- * The settings that are needed here. `node` calls its public address `--address`; `scribe` and `worker`, `--advertise`.
+ * The settings that this file needs. The public address is `--address` in the command `node`, and `--advertise` in the
+ * commands `scribe` and `worker`.
  */
 type Given = Pick<Plan, 'peers' | 'listen'> &
   Readonly<Record<'secretFile' | 'admin', string | undefined>> &
@@ -43,7 +44,8 @@ export async function startByPeers(
   const [name, address] = 'address' in given ? ['--address', given.address] : ['--advertise', given.advertise];
   const secret = secretFile === undefined ? null : await Secret.read(secretFile);
   await waitForAddresses([listen, admin], log);
-  // The first process of a container ignores a signal that has no handler, so install the handlers before the wait.
+  // As process 1 of a container, we would ignore any signal without a handler. So install the handlers before waiting
+  // for the peers.
   const stopSignal = waitForStopSignal();
   const servers = await Servers.start({
     ...roles,
@@ -69,8 +71,8 @@ export async function startByPeers(
 }
 
 /**
- * Serves the admin port until `work` settles. Kubernetes then does not kill a pod that is waiting for its peers, and
- * the readiness probe reports what the pod is waiting for.
+ * Serves the admin port until `work` settles. This keeps Kubernetes from killing a pod that is waiting for its peers,
+ * and lets the readiness probe report what the pod is waiting for.
  */
 async function withProbes<T>(admin: string | undefined, servers: Servers, work: Promise<T>): Promise<T> {
   if (admin === undefined) return await work;

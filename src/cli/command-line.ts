@@ -6,7 +6,8 @@
  * - main.ts is the executable, and calls `runCommandLine`.
  * - commands/ has the commands, grouped as in `--help`; commands/index.ts lists them and loads them on demand.
  * - services/ has the commands and options of named logs, typed machines, HTTP streams, Redis and the archive.
- * - program.ts parses the arguments. options/ declares options, and merges flags, variables and the settings file.
+ * - program.ts parses the arguments. options/ declares options, and merges their values from flags, environment
+ *   variables and the settings file.
  * - output.ts prints results, and lifetime.ts handles the signals that stop a server.
  *
  * Commands only check options and print results. The work itself is done by src/ops, src/tools and the servers.
@@ -19,12 +20,12 @@ import { note, print, printWithoutWaiting } from './output.ts';
 import { parseCommandLine } from './program.ts';
 
 /**
- * Delay before `allowHeapGrowth` changes a V8 flag. After such a change Node.js cannot use the precompiled code of its
- * built-in modules, and each new thread compiles them again. The delay lets the process finish starting first.
+ * Delay before `allowHeapGrowth` changes a V8 flag. After such a change, Node.js cannot use the precompiled code of its
+ * built-in modules, so each new thread has to compile them. The delay lets the process start its threads first.
  */
 const STARTING_MILLIS = 2000;
 
-/** Handles write errors on standard output. EPIPE is ignored: `| head -1` causes it. Other errors end the process. */
+/** Handles write errors on standard output. Ignores EPIPE, which `| head -1` causes, and exits on any other error. */
 function watchOutput(): void {
   process.stderr.on('error', () => {});
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
@@ -42,7 +43,8 @@ async function commandsFor(args: readonly string[], environment: NodeJS.ProcessE
     parseCommandLine(called, args, environment);
     return called;
   } catch {
-    // The settings file may have a table of another command, such as [members-add], which looked unknown.
+    // The settings file may have a table for another command, such as [members-add]. The parser rejects tables of
+    // commands that are not loaded, so load all commands.
     return await loadCommands();
   }
 }

@@ -16,9 +16,9 @@ export interface Command<O extends Options = Options> {
   readonly operands?: readonly (keyof O & string)[];
   /** An optional positional argument that follows `operands`. */
   readonly optionalOperand?: keyof O & string;
-  /** True if the command runs until it is stopped. Its output then never blocks, even if nobody reads the pipe. */
+  /** True if the command runs until it is stopped. Writing its output then never blocks, even to a full pipe. */
   readonly isServer?: boolean;
-  /** Run the command. Resolves to the exit code of the process. */
+  /** Runs the command. Resolves to the exit code of the process. */
   run(settings: Settings<O>): Promise<number>;
 }
 

@@ -9,9 +9,10 @@ const GROWTH_PERCENT = 300;
 /**
  * Makes full garbage collections rarer in a process that allocates many buffers.
  *
- * V8 counts new buffers towards the next full collection, but ignores buffers when it chooses how far the heap may
- * grow. A worker has few objects and many buffers, so it would collect after every 8 MiB of log entries
- * (docs/decisions, number 0058). V8 still limits each growth to half of the room that is left below the heap's limit.
+ * V8 starts a full collection when the heap has grown by a certain allowance. New buffers use up that allowance, but
+ * V8 computes the allowance from the size of the JavaScript objects alone. A worker has few objects and many buffers,
+ * so by default it would collect after every 8 MiB of log entries (decision 0058). Even with this flag, V8 limits the
+ * allowance to half of the room that is left below the heap's limit.
  *
  * The flag affects the whole process. Therefore only the command line sets it, and never the library.
  */

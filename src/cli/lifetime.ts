@@ -2,11 +2,12 @@
 import { print, printJson } from './output.ts';
 
 /**
- * Resolves on SIGTERM or SIGINT (Ctrl+C), or when the IPC channel to the parent process closes. A second signal ends
- * the process at once, in case the shutdown hangs.
+ * Resolves on SIGTERM or SIGINT (Ctrl+C), or when the IPC channel to the parent process closes. A second signal makes
+ * the process exit immediately, in case the shutdown hangs.
  *
- * A child process with an IPC channel, such as a server of `dev`, never exits on a second signal, and ignores SIGINT.
- * Its parent gets SIGINT too, and stops its children in the right order.
+ * A child process with an IPC channel, such as a server that `scriptorium dev` has started, behaves differently. It
+ * never exits on a second signal. It also ignores SIGINT, because Ctrl+C reaches the parent too, and the parent stops
+ * its children in the right order.
  */
 export function waitForStopSignal(): Promise<void> {
   const child = process.send !== undefined;
@@ -31,7 +32,8 @@ export function abortOnStopSignal(reason?: Error): AbortSignal {
 }
 
 /**
- * Reports that a server is ready: to the parent process if there is one, else by printing `fields` as JSON or `words`.
+ * Reports that a server is ready. A child process notifies its parent. Any other process prints `fields` as JSON if
+ * `json` is set, and otherwise prints `words`.
  */
 export function announce(fields: Readonly<Record<string, unknown>>, json: boolean, words: string): void {
   if (process.send !== undefined) process.send('ready');

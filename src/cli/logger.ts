@@ -9,12 +9,12 @@ import type { Logger } from '../base/log.ts';
 type LogLevel = 'debug' | 'info' | 'warn' | 'error' | 'silent';
 
 /**
- * Logs one JSON object per line to standard error. If nobody reads standard error, lines are dropped and counted, so
- * that logging never blocks the server (O06).
+ * Returns a logger that writes one JSON object per line to standard error. If standard error is not being read, lines
+ * are dropped and counted, so that logging never blocks the server (O06).
  */
 export function createLogger(name: string, level: LogLevel): Logger {
   const output = lineOutput(2);
   const log = pino({ name, level }, output);
-  output.onResumed = (dropped) => log.warn({ dropped }, 'log lines were dropped because standard error took none');
+  output.onResumed = (dropped) => log.warn({ dropped }, 'log lines were dropped because standard error was blocked');
   return log;
 }

@@ -30,8 +30,9 @@ export const print = (text: string): void => {
 };
 
 /**
- * Makes standard output and standard error drop text instead of blocking when their pipe is full. Servers call this,
- * because a stalled reader must not stop them. Other commands keep blocking output, which `| less` needs.
+ * Makes standard output and standard error discard text instead of blocking when their pipe is full. Servers call this,
+ * because a stalled reader of their output must not stop them. All other commands block as usual, so that no text is
+ * lost with `| less`.
  */
 export function printWithoutWaiting(): void {
   for (const [stream, descriptor] of [[process.stdout, 1] as const, [process.stderr, 2] as const]) {
@@ -53,7 +54,8 @@ export const note = (text: string): void => {
 };
 
 /**
- * Shows progress on standard error. On a terminal each update overwrites the last; elsewhere each gets its own line.
+ * Shows progress on standard error. On a terminal, each update overwrites the previous one. In a file or a pipe, each
+ * update gets its own line.
  */
 export function progressLine(): { update(text: string): void; end(): void } {
   const terminal = process.stderr.isTTY === true;
@@ -87,8 +89,8 @@ const FLUSH_BYTES = 64 * 1024;
 
 /**
  * Prints a long or endless sequence of items, no faster than the reader of `output` takes them. Items that are
- * available at the same time are combined into one write. Resolves at the end of `items`, or when a write fails because
- * the reader has gone; in that case the signal that `items` got is aborted.
+ * available at the same time are combined into one write. Resolves at the end of the sequence, or when a write fails
+ * because the reader has gone. In the second case, the signal that was passed to `items` is aborted.
  */
 export async function printAll<Item>(
   output: Writable,

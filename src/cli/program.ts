@@ -1,4 +1,7 @@
-/** Parses the command line, and never runs or prints anything. No other file uses the library commander. */
+/**
+ * Parses the command line for command-line.ts. It runs no command and prints nothing. This is the only file that uses
+ * the npm package `commander`.
+ */
 import { Command as CommanderCommand, CommanderError, Option as CommanderOption } from 'commander';
 import { VERSION } from '../base/version.ts';
 import { type Command, EXIT, fullNameOf, tableOf } from './command.ts';
@@ -7,9 +10,9 @@ import { badOption, type Options, type Settings } from './options/options.ts';
 import { dashed, resolveSettings } from './options/settings.ts';
 
 const EPILOGUE = `
-scriptorium COMMAND --help shows the flags of a command, and an example.
-Settings: a flag (worker --listen), else its variable
-  (SCRIPTORIUM_WORKER_LISTEN), else the file of --config, else the default.
+Run \`scriptorium COMMAND --help\` for the flags of a command and an example.
+Settings, in order of precedence: a flag (worker --listen), its environment
+  variable (SCRIPTORIUM_WORKER_LISTEN), the --config file, the default.
 Exit codes: 0 done, 1 failed, 2 wrong usage, 3 refused data,
   4 environment (port, disk, network), 5 ran and found something wrong,
   6 the state machine refused the call.`;
@@ -56,7 +59,7 @@ function withMeantFlag(error: CommanderError, command: Command): Error {
   return badOption(`${fullNameOf(command)} has no ${given}; use --${dashed(meant)}: ${option.description}`);
 }
 
-/** Improves the error for a missing argument with its description and an example. Commander gives only its name. */
+/** Adds the description and an example to the error for a missing argument. Commander only names the argument. */
 function withMeaning(error: CommanderError, command: Command): Error {
   const name = command.operands?.find((operand) => error.message.includes(`'${dashed(operand)}'`));
   if (name === undefined) return error;
@@ -101,8 +104,8 @@ function declareCommand(added: CommanderCommand, command: Command, chosen: (give
 }
 
 /**
- * Declares a first word such as `members` that is no command by itself. Using it alone is an error that lists
- * `commands`.
+ * Declares a word such as `members` that only groups the subcommands in `commands`. Using the word without a subcommand
+ * is an error that lists the subcommands.
  */
 function declareParent(added: CommanderCommand, commands: readonly Command[]): void {
   added.addHelpText('after', examplesHelp(commands));
@@ -113,7 +116,10 @@ function declareParent(added: CommanderCommand, commands: readonly Command[]): v
   });
 }
 
-/** Finds the command and the flags in `args` (without node and script name). Throws BAD_OPTION if one is unknown. */
+/**
+ * Finds the command and the flags in `args`, which are the arguments after the script's name. Throws BAD_OPTION for an
+ * unknown command or flag.
+ */
 export function parseFlags(commands: readonly Command[], args: readonly string[]): GivenFlags | Printout {
   let text = '';
   let given: GivenFlags | undefined;
@@ -123,7 +129,7 @@ export function parseFlags(commands: readonly Command[], args: readonly string[]
     .enablePositionalOptions() // otherwise `bench` would take the flags of `bench compare`
     .addHelpText('after', EPILOGUE)
     .configureHelp({ subcommandTerm: (command) => command.name() })
-    // Commander throws errors instead of printing them: command-line.ts prints all errors in one format.
+    // Make commander throw its errors instead of printing them, so that command-line.ts prints all in one format.
     .exitOverride()
     .configureOutput({ writeOut: (piece) => (text += piece), writeErr: () => {}, outputError: () => {} });
   const choose = (chosen: GivenFlags) => (given = chosen);

@@ -2,9 +2,9 @@
  * Assertions state what must be true unless Scriptorium itself has a bug. They are always enabled. Data from a peer, a
  * client or a disk must never be able to make an assertion fail: validate such data, and refuse or ignore it.
  *
- * After a failed assertion, the state in memory cannot be trusted, so the server must stop. Throwing is not enough for
- * that, because a `catch` further up could mistake the error for one failed request and carry on. So `assert` first
- * calls the handlers that running servers have registered, which silence those servers, and only then throws.
+ * After a failed assertion, the state in memory cannot be trusted, so the server must stop. Throwing is not enough,
+ * because a `catch` further up could treat the error as the failure of a single request and carry on. So each running
+ * server registers a handler that stops it from sending anything more. `assert` calls these handlers before it throws.
  * See decision 0132.
  */
 
@@ -15,15 +15,15 @@ const failureHandlers = new Set<FailureHandler>();
 
 /**
  * If `condition` is false, stops every server in this thread and throws an error named `InvariantError`. `invariant`
- * says what should have been true. Make it a constant string: it is evaluated even when the assertion holds.
+ * says what should have been true. Pass a constant string, because the argument is evaluated on every call.
  */
 export function assert(condition: boolean, invariant: string): asserts condition {
   if (!condition) fail(invariant);
 }
 
 /**
- * Calls `handler` at the next failed assertion in this thread, once, before the error is thrown. The failing code is
- * still on the stack at that moment. Returns a function that removes the handler.
+ * Registers `handler` for the next failed assertion in this thread. It is called once, before the error is thrown, so
+ * the failing code is still on the stack. Returns a function that removes the handler.
  */
 export function onAssertionFailure(handler: FailureHandler): () => void {
   failureHandlers.add(handler);

@@ -33,7 +33,7 @@ export type Persist =
   | { readonly kind: 'truncateSuffix'; readonly from: Index }
   /** Drops the entries up to and including `through`. A snapshot on the same disk covers them. */
   | { readonly kind: 'truncatePrefix'; readonly through: EntryId }
-  /** Notes that the log is committed up to `commit`. Even after a restart, that part is then never truncated. */
+  /** Notes that the log is committed up to `commit`. The scribe never truncates those entries, even after a restart. */
   | { readonly kind: 'commitHint'; readonly commit: EntryId };
 
 export type Peer =
@@ -45,9 +45,9 @@ interface LinkEvents {
   linkUp: { readonly kind: 'linkUp'; readonly from: PeerKey; readonly peer: Peer };
   linkDown: { readonly kind: 'linkDown'; readonly from: PeerKey };
   message: { readonly kind: 'message'; readonly from: PeerKey; readonly message: Message };
-  /** Part of a large message from this peer has arrived. Requests that wait for the peer get a new deadline. */
+  /** Part of a large message from this peer has arrived. The peer is alive, so requests to it get a new deadline. */
   moving: { readonly kind: 'moving'; readonly from: PeerKey };
-  /** The time `wakeAt` of the core has come. A tick at any other time is harmless. */
+  /** The clock has reached the core's `wakeAt`. A tick at any other time is harmless. */
   tick: { readonly kind: 'tick' };
 }
 
@@ -66,7 +66,10 @@ export type ScribeEvent =
   /** Result of a `ReadLog` request: whole batches in log order. Empty if the journal could not read them. */
   | { readonly kind: 'logRead'; readonly token: number; readonly batches: readonly Batch[] };
 
-/** Read durable batches from index `from` to `to` from the journal: at most `maxBytes`, but at least one batch. */
+/**
+ * A request to read the durable batches from index `from` to index `to` from the journal. The result has at most
+ * `maxBytes` bytes, but at least one batch.
+ */
 export interface ReadLog {
   /** Identifies the read. The `logRead` event repeats it. */
   readonly token: number;
@@ -81,7 +84,7 @@ export interface ScribeEffects {
   readonly persists: readonly Persist[];
   readonly sends: readonly Send[];
   readonly reads: readonly ReadLog[];
-  /** Intact copies that replace damaged batches in the journal. They are not numbered like other journal writes. */
+  /** Intact copies that replace damaged batches in the journal. Unlike `persists`, these writes are not numbered. */
   readonly repairs: readonly Batch[];
 }
 
@@ -109,7 +112,7 @@ export type WorkerEvent =
   | { readonly kind: 'propose'; readonly batch: Batch }
   /** Request a linearizable read. The caller chooses the number `request`. */
   | { readonly kind: 'read'; readonly request: number }
-  /** Change the scribes or their quorum sizes (P27). The caller picks a number `request`, and the answer repeats it. */
+  /** Change the scribes or their quorum sizes (P27). The caller chooses the number `request`; the answer repeats it. */
   | { readonly kind: 'change'; readonly request: number; readonly change: MembershipChange }
   /** Hand leadership to worker `to`, or to the most up-to-date worker if `to` is null. */
   | { readonly kind: 'transfer'; readonly request: number; readonly to: Incarnation | null }
@@ -131,7 +134,7 @@ export type Anomaly = DiskAnomaly | ({ readonly kind: 'lacks-committed' } & Miss
 interface DiskAnomaly {
   /**
    * `disk-went-back`: a disk has lost entries that it acknowledged, so the leader stops counting the scribe (R26).
-   * `unknown-disk`: a scribe uses another disk than the configuration names, so its answers do not count (R13).
+   * `unknown-disk`: a scribe's storage uuid does not match the configuration, so its answers do not count (R13).
    * `far-term`: a scribe reports a term far above the terms of the other scribes, so the report is ignored (P26).
    */
   readonly kind: 'disk-went-back' | 'unknown-disk' | 'far-term';
@@ -179,7 +182,9 @@ export interface WorkerEffects {
 }
 
 export interface ScribeOptions {
-  /** A leader counts as live for this many milliseconds after its last message, or longer if it asks for that (R8). */
+  /**
+   * A leader counts as live for this many milliseconds after its last message. A leader may request a longer time (R8).
+   */
   readonly electionTimeoutMinMillis: number;
   /** The longest lease that this scribe grants a leader, in milliseconds (R22). 0: no leases. */
   readonly maxLeaseMillis: number;
@@ -192,14 +197,14 @@ export interface WorkerOptions {
   readonly electionTimeoutMinMillis: number;
   readonly electionTimeoutMaxMillis: number;
   /**
-   * How long a candidate that has no log entries yet waits for answers from all scribes, not only from a quorum. A
-   * scribe outside the quorum may have committed entries that the quorum has lost (R31). Must be below the minimum
-   * election timeout. 0: no wait.
+   * How long a candidate that has no log entries yet waits for answers from all scribes, not only from a quorum. If
+   * disks have lost data, a scribe outside the quorum may be the only one that still has a committed entry (R31). Must
+   * be below the minimum election timeout. 0: no wait.
    */
   readonly hearingMillis: number;
   /**
-   * A candidate that knows no leader picks its term at random from this many next terms. Scribes restored from old
-   * copies may have forgotten terms, and two leaders must never share a term (R2). 1: always use the next term.
+   * A candidate that knows no leader raises the term by a random amount from 1 to `termSpread`. Scribes restored from
+   * old copies may have forgotten the latest terms, so always adding 1 could give two leaders the same term (R2).
    */
   readonly termSpread: number;
   /** The lease that a leader requests from scribes, in milliseconds (R22). 0: every read asks a quorum. */
@@ -211,15 +216,18 @@ export interface WorkerOptions {
   /** Maximum number of appends that a leader sends to one follower before the follower answers. */
   readonly maxInflightMessages: number;
   readonly maxInflightBytes: number;
-  /** Limit of unanswered bytes for a follower that was just probed. It grows by what the follower acknowledges. */
+  /**
+   * The initial limit of unanswered bytes for a follower, after a replication probe. As in TCP's slow start, the limit
+   * grows by the bytes that the follower acknowledges, up to `maxInflightBytes`.
+   */
   readonly firstInflightBytes: number;
   /** Approximate maximum size in bytes of an append message or a catch-up read. Each contains at least one batch. */
   readonly maxAppendBytes: number;
-  /** Maximum number of learners that the leader sends the log to. Further learners read the log from scribes. */
+  /** Maximum number of learners that the leader sends the log to. The other learners read the log from scribes. */
   readonly maxFedLearners: number;
   /**
-   * The leader still sends committed batches to those further learners while the log is quiet, which means that it
-   * grows by at most this many bytes between two heartbeats.
+   * While the log grows by at most this many bytes between two heartbeats, the leader also sends committed batches to
+   * the learners beyond `maxFedLearners`.
    */
   readonly quietLogBytes: number;
   /** Maximum bytes of unapplied entries. Above this limit, proposals are refused and catch-up reads pause. */
@@ -228,7 +236,7 @@ export interface WorkerOptions {
 
 export interface WorkerStart {
   readonly identity: WorkerIdentity;
-  /** The scribes that the operator named for the first contact. The log's own configuration replaces them (R28). */
+  /** The scribes to contact first, as named by the operator. The configuration in the log replaces them (R28). */
   readonly configuration: LoggedConfiguration;
   /** The snapshot from which the state machine was restored. Null if the log is read from its first entry. */
   readonly snapshot: SnapshotBase | null;
@@ -256,7 +264,7 @@ interface FastPathWrite {
  * fast path then stores and acknowledges ordinary appends of that leader without calling JavaScript.
  */
 export interface FastPathGrant {
-  /** Term and incarnation of the leader. The fast path takes no other leader's appends. */
+  /** Term and incarnation of the leader. The fast path accepts appends only from this leader. */
   readonly term: number;
   readonly incarnation: string;
   /** Indexes of the last entry in the log, the last durable entry and the last entry acknowledged to the leader. */
@@ -264,7 +272,7 @@ export interface FastPathGrant {
   readonly durable: number;
   readonly acknowledged: number;
   readonly commit: number;
-  /** The highest ReadIndex round that the leader has sent. Replies repeat it. */
+  /** The leader's newest round of read index requests. A reply repeats it, to confirm that the leader still leads. */
   readonly round: number;
   readonly fsyncMicros: number;
   /** The lease that the scribe grants this leader now, and the longest lease that it would grant. */
@@ -276,11 +284,11 @@ export interface FastPathGrant {
 
 /** What the fast path has done since its last report. */
 export interface FastPathProgress extends Pick<FastPathGrant, 'acknowledged' | 'commit' | 'round' | 'fsyncMicros'> {
-  /** The new journal writes, oldest first. Of the writes that are durable already, only the last is listed. */
+  /** The new journal writes, oldest first. If several are already durable, only the last of those is listed. */
   readonly writes: readonly FastPathWrite[];
   readonly durableWriteSequence: number;
   readonly appendedBytes: number;
-  /** The fields of the last append, and how long ago it arrived. Null if none has arrived since the last report. */
+  /** Fields of the last append, and how long ago it arrived. Null if no append has arrived since the last report. */
   readonly heard: {
     readonly commit: number;
     readonly leaderTimeoutMillis: number;

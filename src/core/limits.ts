@@ -15,8 +15,8 @@ export const MAX_OUT_OF_LINE_BYTES = 17 * 1024 * 1024;
 /** Maximum size in bytes of a command's result or a query's answer. Either must fit into one frame. */
 export const MAX_RESULT_BYTES = 4 * 1024 * 1024;
 /**
- * Maximum total size in bytes of the results of one log batch. Further results are dropped. All workers apply the same
- * batches, so they all drop the same results.
+ * Maximum total size in bytes of the results of the commands in one batch. A result that would exceed it is replaced by
+ * an error. All workers apply the same batches, so they all replace the same results.
  */
 export const MAX_BATCH_RESULTS_BYTES = 16 * 1024 * 1024;
 
@@ -31,14 +31,14 @@ export const MAX_ID_LENGTH = 64;
 /** A message is ignored if its term is more than this far above the local term (P26). See decision 0034. */
 export const MAX_TERM_JUMP = 2 ** 32;
 
-/** Highest election timeout that can be set, in milliseconds. A leader that is silent for this long may be replaced. */
+/** Upper limit on the election timeout, in milliseconds. Any leader that is silent for this long may be replaced. */
 export const MAX_LEADER_TIMEOUT_MILLIS = 60_000;
 
-/** Maximum number of catch-up reads that a worker runs at once, and that a scribe serves at once for one peer. */
+/** Maximum number of concurrent catch-up reads. It applies to each worker, and on a scribe to each peer. */
 export const MAX_CATCH_UP_READS = 4;
 
 /**
- * A worker's memory counts as full when the state uses this share of it. The heap is measured only at a garbage
- * collection, and the next one may not come before half of the remaining memory is used, so the margin must be wide.
+ * A worker's memory counts as full when the state uses this fraction of it. The margin is wide because the heap is
+ * measured only after a garbage collection, and up to half of the free memory may fill before the next collection.
  */
 export const FULL_SHARE = 3 / 4;

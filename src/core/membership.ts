@@ -1,6 +1,6 @@
 /**
- * Membership changes (Raft §6), as pure functions from one configuration to the next. Each step is one log entry. An
- * entry takes effect when it is appended. The next one is appended only after the entry before it is committed.
+ * Membership changes (Raft §6), as pure functions from one configuration to the next. Each step is one log entry, which
+ * takes effect as soon as it is appended. The leader appends a step only after the previous step is committed.
  *
  *   {voters}  →  {voters, target}            new scribes copy the log and have no vote; skipped if none is added
  *             →  {target, outgoing: voters}  joint configuration: every decision needs a quorum of both sets
@@ -21,14 +21,14 @@ export type MembershipChange =
   | { readonly kind: 'add'; readonly member: ScribeMember; readonly quorums?: QuorumChoice }
   /** Remove a scribe by name. If the scribe is still catching up, this cancels its addition. */
   | { readonly kind: 'remove'; readonly scribeId: ScribeId; readonly quorums?: QuorumChoice }
-  /** Replace a scribe by one on another disk, perhaps with the same name (R26), or change the scribe's address. */
+  /** Replace a scribe with a scribe on a new disk, which may keep the name (R26). Also changes a scribe's address. */
   | { readonly kind: 'replace'; readonly scribeId: ScribeId; readonly member: ScribeMember }
   | { readonly kind: 'quorums'; readonly quorums: QuorumChoice }
-  /** Set the archive, or turn it off with null. Servers that speak only protocol 18 can no longer take part then. */
+  /** Set the archive, or turn it off with null. After either change, servers of protocol 18 cannot take part. */
   | {
       readonly kind: 'archive';
       readonly archive: ArchiveSetting | null;
-      /** @internal Set only by the leader. The archive stays, and this becomes `Configuration.coldThrough`. */
+      /** @internal Set only by the leader, to update `Configuration.coldThrough` without changing the archive. */
       readonly coldThrough?: number;
     };
 
@@ -50,7 +50,7 @@ const sameMember = (left: ScribeMember, right: ScribeMember): boolean =>
 const sameSet = (left: readonly ScribeMember[], right: readonly ScribeMember[]): boolean =>
   left.length === right.length && left.every((member) => right.some((other) => sameMember(member, other)));
 
-/** A fixed quorum size never equals `majority`, even if both are the same number now: only a majority adapts later. */
+/** Undefined means `majority`. It never equals a fixed size, because only a majority follows the number of scribes. */
 const sameQuorums = (left: Quorums | undefined, right: Quorums | undefined): boolean =>
   left?.commit === right?.commit && left?.vote === right?.vote;
 
@@ -74,7 +74,7 @@ export const archivesTo = ({ archive }: Configuration, wanted: ArchiveSetting | 
 export const keepsStore = ({ archive }: Configuration, wanted: ArchiveSetting | null): boolean =>
   archive !== undefined && archive.url === wanted?.url && archive.keyId === wanted.keyId;
 
-/** The fields about the archive and about restores. A change of the voters must carry them over. */
+/** Returns the fields about the archive and about restores, which a change of the voters must preserve. */
 const carriedOver = ({ archive, coldThrough, hadArchive, wasRestored }: Configuration): Partial<Configuration> => ({
   ...(archive && { archive }),
   ...(coldThrough !== undefined && { coldThrough }),
@@ -91,7 +91,10 @@ export const withoutArchive = ({ scribes, quorums, outgoing, target }: Configura
 
 const refused = (reason: string): Plan => ({ kind: 'refused', reason });
 
-/** Returns the configuration with the address of `member`. Null if it is no member, or has that address already. */
+/**
+ * Returns the configuration with the scribe `member` moved to `member.address`. Returns null if that scribe is not a
+ * member, or already has that address.
+ */
 export function withAddress<Known extends Configuration>(configuration: Known, member: ScribeMember): Known | null {
   if (!membersOf(configuration).some((one) => sameMember(one, member) && one.address !== member.address)) return null;
   const relocate = <Set extends Voters>(set: Set): Set => ({
@@ -106,7 +109,10 @@ export function withAddress<Known extends Configuration>(configuration: Known, m
   };
 }
 
-/** An address does not affect votes, so it may change without a joint configuration, even during another change. */
+/**
+ * If `change` only changes a scribe's address, returns the new configuration, and otherwise null. An address does not
+ * affect votes, so it may change without a joint configuration, even during another change.
+ */
 const moved = (configuration: Configuration, change: MembershipChange): Configuration | null =>
   change.kind === 'replace' && change.scribeId === change.member.scribeId
     ? withAddress(configuration, change.member)
@@ -124,7 +130,7 @@ export function planChange(configuration: Configuration, change: MembershipChang
     : plan;
 }
 
-/** The archive does not affect votes, so a single entry changes it, without a joint configuration. */
+/** Plans a change of the archive. The archive does not affect votes, so no joint configuration is needed. */
 function planArchive(configuration: Configuration, archive: ArchiveSetting | null): Plan {
   if (!isStable(configuration)) return refused('another change of the members is under way');
   if (archivesTo(configuration, archive)) return { kind: 'same' };
@@ -135,18 +141,18 @@ function planArchive(configuration: Configuration, archive: ArchiveSetting | nul
 }
 
 /**
- * Moves `coldThrough`, which lets scribes delete data blobs that the archive holds. This is allowed during a change of
- * the voters: such a change may take hours, and the disks would fill meanwhile.
+ * Plans a change of `coldThrough`, which lets scribes delete data blobs that the archive holds. This is allowed during
+ * a change of the voters, because such a change may take hours, and the disks could fill up in that time.
  */
 function planEviction(configuration: Configuration, archive: ArchiveSetting | null, coldThrough: number): Plan {
-  if (!keepsStore(configuration, archive)) return refused('the cluster has another archive now');
+  if (!keepsStore(configuration, archive)) return refused('the cluster now uses a different archive');
   const { coldThrough: before = 0, ...rest } = configuration;
   if (coldThrough > before && !configuration.archive?.tiering) return refused('tiering is off');
   if (coldThrough === before) return { kind: 'same' };
   return { kind: 'append', configuration: { ...rest, ...(coldThrough > 0 && { coldThrough }) } };
 }
 
-/** True for a new address or a new `coldThrough`. Both take a single entry, even during a change of the voters. */
+/** True if `change` sets an address or `coldThrough`. Either takes one entry, even during a change of the voters. */
 export const isSingleEntryChange = (configuration: Configuration, change: MembershipChange): boolean =>
   change.kind === 'archive' ? change.coldThrough !== undefined : moved(configuration, change) !== null;
 
@@ -162,7 +168,7 @@ function planVoters(configuration: Configuration, change: VotersChange): Plan {
     const keeps = decidesBy(now, change);
     return keeps
       ? { kind: 'append', configuration: now }
-      : refused('a scribe that is still joining must be removed without other quorums in the same change');
+      : refused('the quorums cannot be changed while removing a scribe that is still joining; make two changes');
   }
   if (outgoing !== undefined || target !== undefined) {
     return isGoal(target ?? now) ? { kind: 'same' } : refused('another change of the members is under way');
@@ -222,7 +228,7 @@ function goalOf(from: Voters, change: VotersChange): Voters | string {
     const { commit, vote } = from.quorums;
     return (
       `a commit quorum of ${commit} and a vote quorum of ${vote} were chosen for ${from.scribes.length} scribes: ` +
-      `say with this change which quorums apply for ${scribes.length}, or let majorities decide`
+      `specify the quorums for ${scribes.length} scribes as part of this change, or switch to majorities`
     );
   }
   const quorums = said === undefined ? from.quorums : numbersOf(said);
@@ -244,7 +250,7 @@ function scribesAfter(
   if (known !== undefined) return `the disk ${storageUuid} is a member already: ${known.scribeId} at ${known.address}`;
   if (staying.some((scribe) => scribe.scribeId === scribeId)) return `another scribe is called ${scribeId}`;
   const there = staying.find(({ address }) => address === change.member.address);
-  if (there !== undefined) return `${there.address} is the address of ${there.scribeId}`;
-  if (staying.length >= MAX_SCRIBES) return `no more than ${MAX_SCRIBES} scribes`;
+  if (there !== undefined) return `${there.address} is already the address of ${there.scribeId}`;
+  if (staying.length >= MAX_SCRIBES) return `a cluster can have no more than ${MAX_SCRIBES} scribes`;
   return [...staying, change.member];
 }

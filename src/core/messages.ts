@@ -19,7 +19,7 @@ export type PeerKey = `scribe:${string}` | `worker:${string}`;
 export const scribeKey = (storageUuid: StorageUuid): PeerKey => `scribe:${storageUuid}`;
 export const workerKey = (incarnation: Incarnation): PeerKey => `worker:${incarnation}`;
 
-/** Worker to scribe: ask for term, log end and leader before an election (PreVote). Changes no state (R7). */
+/** Worker to scribe, before an election (PreVote): asks for its term, tail and leader. Changes no state (R7). */
 export interface Probe {
   readonly kind: 'probe';
   /** Chosen by the worker. The reply repeats it. */
@@ -42,9 +42,9 @@ export interface ProbeReply {
   readonly logStart: EntryId;
   /** The highest entry that the scribe knows to be committed, or `ORIGIN` if it knows none. */
   readonly commit: EntryId;
-  /** The newest configuration that the scribe knows. Empty, with the id `ORIGIN`, if its disk cannot read it. */
+  /** The newest configuration that the scribe knows. Empty, with the id `ORIGIN`, if it is unreadable on the disk. */
   readonly configuration: LoggedConfiguration;
-  /** The leader of the scribe's term, and the time since its last message. Null if the scribe has heard none. */
+  /** The leader of the scribe's term, and the time since its last message. Null if no such leader has made contact. */
   readonly leader: { readonly identity: WorkerIdentity; readonly term: Term; readonly silentMillis: number } | null;
   /** True if the scribe would refuse to vote now because of a live leader or a lease (R8, R9). */
   readonly leaderLive: boolean;
@@ -62,7 +62,7 @@ export interface VoteRequest extends Candidacy {
   readonly kind: 'vote';
 }
 
-/** Vote request of a leadership transfer. Scribes may grant it although the current leader is alive (P38). */
+/** A vote request in a leadership transfer. Scribes may grant it even though the current leader is alive (P38). */
 export interface TransferVoteRequest extends Candidacy {
   readonly kind: 'transferVote';
   /** Term of the leader that started the transfer. */
@@ -88,16 +88,16 @@ export interface Append {
   readonly prev: EntryId;
   readonly batches: readonly Batch[];
   readonly commit: Index;
-  /** The leader's newest ReadIndex round. By repeating it, a scribe confirms that the sender still leads (R19). */
+  /** The number of the leader's newest ReadIndex round. A scribe repeats it to confirm that the sender leads (R19). */
   readonly round: number;
   /**
-   * If true, reply at once and do not wait until the batches are durable. The leader needs the reply for a read, or to
-   * find where the logs diverge. A learner replies to an empty append only if `echo` is true.
+   * If true, the follower replies immediately, without waiting until the batches are durable. The leader needs such a
+   * reply for a read, or to find where the logs diverge. A learner replies to an empty append only if `echo` is true.
    */
   readonly echo: boolean;
-  /** Lease request: vote for nobody else for this many milliseconds (R22). 0: no lease. */
+  /** Requests a lease: the scribe must vote for no other worker for this many milliseconds (R22). 0 requests none. */
   readonly leaseMillis: number;
-  /** After this message, the leader counts as live for this many milliseconds, while its link is up (R8). */
+  /** The leader counts as alive for this many milliseconds after this message, unless its link closes (R8). */
   readonly leaderTimeoutMillis: number;
 }
 
@@ -111,7 +111,7 @@ export interface AppendReply {
   /** If the logs differ: the last entry that leader and follower may share. The leader resends all later ones (R18). */
   readonly conflict: EntryId | null;
   readonly round: number;
-  /** The lease that the scribe grants the leader (R22): it votes for nobody else for this many milliseconds. */
+  /** The lease that the scribe grants the leader (R22): it votes for no other worker for this many milliseconds. */
   readonly leaseMillis: number;
   /** How long the scribe's last fsync took. Only for metrics. */
   readonly fsyncMicros: number;
@@ -131,8 +131,8 @@ export interface CommitConflict {
 
 /**
  * Asks a scribe for its durable entries after `prev`, up to the entry `asOf`. The scribe sends entries only if its log
- * contains `prev`, so they continue the reader's log (R6). It must also contain `asOf`: otherwise its entries might
- * belong to another leader's log than the one that the reader wants (R16).
+ * contains both. Containing `prev` ensures that the entries continue the reader's log (R6). Containing `asOf` ensures
+ * that they come from the log that the reader wants, and not from a different leader's log (R16).
  */
 export interface Read {
   readonly kind: 'read';
@@ -148,9 +148,11 @@ export interface ReadReply {
   readonly kind: 'readReply';
   readonly request: number;
   /**
-   * `entries`: batches after `prev`, or none if the log ends there. The first batch may also contain `prev`.
-   * `conflict`: the log lacks `prev`; retry from `hint`. `gone`: the entries were dropped from the start of the log.
-   * `unable`: the scribe is busy, or its log may be outdated. `unknown`: the next entry is damaged on its disk (R29).
+   * - `entries`: `batches` follow `prev`, and are empty if the log ends there. The first batch may also contain `prev`.
+   * - `conflict`: the scribe's log does not contain `prev`. Retry from `hint`.
+   * - `gone`: the entries were dropped from the start of the log.
+   * - `unable`: the scribe is busy, or its log may be outdated.
+   * - `unknown`: the entry after `prev` is damaged on the scribe's disk (R29).
    */
   readonly outcome: 'entries' | 'conflict' | 'gone' | 'unable' | 'unknown';
   readonly batches: readonly Batch[];
@@ -162,7 +164,7 @@ export interface ReadReply {
 
 /**
  * Leader to follower: read the log up to the committed entry `upTo` from the scribe `source`. The leader sends this
- * when it no longer has the entries in memory, or to spare itself the load (R16).
+ * when it no longer has the entries in memory, or to reduce its own load (R16).
  */
 export interface Fetch {
   readonly kind: 'fetch';
@@ -175,8 +177,8 @@ export interface Fetch {
 }
 
 /**
- * A worker sends the newest configuration to a server that cannot learn it from its own log: a scribe that is new, was
- * removed (R27) or cannot read its copy, or a follower that is far behind.
+ * A worker sends the newest configuration to a server that cannot learn it from its own log. That is a follower that is
+ * far behind, or a scribe that is new, was removed (R27), or cannot read its own copy of the configuration.
  */
 export interface ConfigurationNotice {
   readonly kind: 'configurationNotice';
@@ -207,10 +209,10 @@ interface LeaderNotice {
   readonly leader: WorkerIdentity | null;
 }
 
-/** Scribe to every connected worker: my link to the leader has closed (R9). */
+/** Scribe to every connected worker: the scribe's link to the leader has closed (R9). */
 export interface LeaderGone {
   readonly kind: 'leaderGone';
-  /** The receiving worker's place, from 0, in the order in which workers start elections. All scribes agree on it. */
+  /** Workers start elections one after another. This is the receiver's turn, from 0. All scribes agree on the order. */
   readonly turn: number;
   readonly answer: ProbeReply;
 }
@@ -224,7 +226,7 @@ interface IndexRequest {
 export interface IndexReply {
   readonly kind: 'indexReply';
   readonly request: number;
-  /** The index to apply before the read is served. Null if the asked worker does not lead. */
+  /** The index that must be applied before the read is served. Null if the replying worker is not the leader. */
   readonly index: Index | null;
 }
 

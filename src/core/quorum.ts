@@ -1,7 +1,8 @@
 /**
- * A *commit quorum* of scribes makes an entry permanent, a *vote quorum* elects a leader. Both are majorities by
- * default. Every vote quorum must share a scribe with every commit quorum and every other vote quorum (decision 0014).
- * In a joint configuration, both sets must agree (Raft §6). Each scribe counts once, by storage uuid (R26).
+ * Quorum arithmetic for the consensus core. A *commit quorum* of scribes makes an entry permanent, and a *vote quorum*
+ * elects a leader. Both are majorities by default. Every vote quorum must share a scribe with every commit quorum and
+ * with every other vote quorum (decision 0014). In a joint configuration, a decision needs a quorum of the old voters
+ * and a quorum of the new voters (Raft §6). Each scribe counts once, by storage uuid (R26).
  */
 import type { Configuration, Quorums, ScribeMember, StorageUuid, Voters } from './types.ts';
 
@@ -12,19 +13,20 @@ const voteQuorumOf = ({ scribes, quorums }: Voters): number => quorums?.vote ?? 
 
 export const quorumsOf = (voters: Voters): Quorums => ({ commit: commitQuorumOf(voters), vote: voteQuorumOf(voters) });
 
-/** Says why these quorum sizes are unsafe for `size` scribes, and which would be safe. Null if they are safe. */
+/** Returns a message that explains why these quorum sizes are unsafe for `size` scribes, or null if they are safe. */
 export function whyNotQuorums({ commit, vote }: Quorums, size: number): string | null {
   const isPart = (count: number): boolean => Number.isInteger(count) && count >= 1 && count <= size;
-  if (!isPart(commit) || !isPart(vote)) return `with ${size} scribes, a quorum is 1 to ${size} of them`;
-  // If a vote quorum can miss a commit quorum, a new leader may lack a committed entry.
+  if (!isPart(commit) || !isPart(vote)) return `with ${size} scribes, a quorum must be 1 to ${size} of them`;
+  // If a vote quorum need not share a scribe with a commit quorum, a new leader may be missing a committed entry.
   if (vote + commit <= size)
     return (
-      `a vote quorum of ${vote} and a commit quorum of ${commit} can miss each other among ${size} scribes: ` +
-      `it takes a vote quorum of at least ${size + 1 - commit}`
+      `with ${size} scribes, a vote quorum of ${vote} and a commit quorum of ${commit} may have no scribe in common; ` +
+      `use a vote quorum of at least ${size + 1 - commit}`
     );
-  // A vote quorum smaller than a commit quorum may be a minority. Then two candidates could win the same election.
+  // Together with the check above, `vote >= commit` makes a vote quorum a majority. With a minority, two candidates
+  // could win the same election.
   if (vote < commit)
-    return `a leader elected by ${vote} scribes must be able to commit: it takes a vote quorum of at least ${commit}`;
+    return `the vote quorum (${vote}) must not be below the commit quorum; use a vote quorum of at least ${commit}`;
   return null;
 }
 
@@ -53,7 +55,10 @@ export function commitValue(configuration: Configuration, value: (storageUuid: S
   return reached;
 }
 
-/** `commitValue` for one set. It runs for every commit, so it sorts by insertion: `sort` would allocate far more. */
+/**
+ * Computes `commitValue` for one set of voters. This runs for every commit, so it uses an insertion sort, which
+ * allocates far less than `Array.prototype.sort`.
+ */
 function reachedIn(set: Voters, value: (storageUuid: StorageUuid) => number): number {
   const values: number[] = [];
   for (const { storageUuid } of set.scribes) {
@@ -66,10 +71,10 @@ function reachedIn(set: Voters, value: (storageUuid: StorageUuid) => number): nu
 }
 
 /**
- * Estimates the true time of day from the voters' clocks, so that a minority of wrong clocks cannot decide it. A
+ * Estimates the true time of day from the voters' clocks, in a way that tolerates a minority of wrong clocks. A
  * majority of the clocks shows `earliest` or later, and a majority shows `latest` or earlier. Both bounds are infinite
- * if too few clocks are known. This uses a majority and not a commit quorum, which may be a single scribe. If there is
- * only one voter, the worker's own clock `ownMillis` counts as a second clock.
+ * if too few clocks are known. A commit quorum would not do in place of the majority, because it may be a single
+ * scribe. If there is only one voter, the worker's own clock `ownMillis` counts as a second clock.
  */
 export function timeBoundsOf(
   configuration: Configuration,
@@ -105,8 +110,8 @@ export const membersOf = (configuration: Configuration): readonly ScribeMember[]
     : distinct([...votersOf(configuration), ...configuration.target.scribes]);
 
 /**
- * The addresses at which the scribe `storageUuid` finds the other members. Its own address is left out even if another
- * member has it too: that member is the old disk which this scribe replaces.
+ * Returns the addresses of all members other than the scribe `storageUuid`. The scribe's own address is left out even
+ * if a second member is listed with it. Such a member is the old disk that this scribe replaces.
  */
 export function peerAddressesOf(configuration: Configuration, storageUuid: StorageUuid): readonly string[] {
   const members = membersOf(configuration);

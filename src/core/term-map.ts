@@ -1,6 +1,7 @@
 /**
- * Stores the term of each log entry, but not the entry. Neighbouring entries of the same term form a run, so memory
- * grows with the number of terms. Invariants: runs ascend by index and by term, and cover exactly `(base, tail]`.
+ * Stores the term of each log entry, for the logs of both scribes and workers. Consecutive entries of the same term are
+ * stored as one run, so memory grows only with the number of terms. Invariants: runs ascend by index and by term, and
+ * cover exactly the indexes `(base, tail]`.
  */
 import { assert } from './assert.ts';
 import type { EntryId, Index, Term } from './types.ts';
@@ -35,14 +36,14 @@ export class TermMap {
     return this.#tail;
   }
 
-  /** The term of the entry at `index`, which may be `base`. Undefined if the index is outside the log. */
+  /** Returns the term of the entry at `index`, or undefined unless `base.index <= index <= tail.index`. */
   termAt(index: Index): Term | undefined {
     if (index === this.#base.index) return this.#base.term;
     if (index < this.#base.index || index > this.#tail.index) return undefined;
     return this.#runs[this.#runAt(index)]?.term;
   }
 
-  /** Like `termAt`, for an index that the caller knows to be from `base` to `tail`. */
+  /** Returns the id of the entry at `index`. Requires `base.index <= index <= tail.index`. */
   idAt(index: Index): EntryId {
     const term = this.termAt(index);
     assert(term !== undefined, 'the index is within the log');
@@ -85,8 +86,9 @@ export class TermMap {
   }
 
   /**
-   * Finds where to truncate this log so that nothing in it contradicts the given entry of another log. That is the
-   * start of the first run that has a later term, or that reaches the entry's index. Null if nothing contradicts it.
+   * Given the id of an entry in another log, returns the index from which to truncate this log so that it no longer
+   * conflicts with that entry. Returns null if there is no conflict. The result is the start of the first run that has
+   * a term above `term`, or that extends to `index` or beyond.
    */
   firstAgainst({ index, term }: EntryId): Index | null {
     const found = this.#runs.find(
@@ -95,7 +97,7 @@ export class TermMap {
     return found === undefined || this.termAt(index) === term ? null : found.firstIndex;
   }
 
-  /** Drops all entries. The log now starts after `base`, an entry that it did not contain. */
+  /** Drops all entries, and makes the log start after `base`. Used if the log does not contain the entry `base`. */
   restart(base: EntryId): void {
     assert(base.index >= this.#base.index, 'a log never restarts before its old start');
     this.#base = base;
@@ -104,8 +106,9 @@ export class TermMap {
   }
 
   /**
-   * Returns the last entry that this log may share with another log, which contains the entry `id`. The guess skips a
-   * whole term at a time, so finding the common part takes one round trip per term and not per entry (R18).
+   * Returns the last entry that this log may share with another log that contains the entry `id`. That is the last
+   * entry whose index and term are both at most those of `id`, or else `base`. The hint skips whole terms, so finding
+   * the common part of two logs takes one round trip per term instead of one per entry (R18).
    */
   hintFor(id: EntryId): EntryId {
     const index = Math.min(id.index, this.#tail.index);

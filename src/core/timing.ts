@@ -13,7 +13,10 @@ interface Bounds {
   readonly max: number;
 }
 
-/** Default time that a silent leader counts as live. A crash closes the leader's links and is noticed sooner (R9). */
+/**
+ * Default for how long a silent leader still counts as live. A crashed leader is noticed sooner, because the crash
+ * closes its links (R9).
+ */
 export const ELECTION_TIMEOUT_MILLIS = 300;
 export const ELECTION_TIMEOUT_BOUNDS: Bounds = { min: 100, max: MAX_LEADER_TIMEOUT_MILLIS };
 export const HEARTBEAT_BOUNDS: Bounds = { min: 10, max: MAX_LEADER_TIMEOUT_MILLIS / 3 };
@@ -23,7 +26,7 @@ const MIN_HEARTBEATS = 3;
 
 /** The longest lease that any scribe can grant. A restarted scribe waits this long before it votes (R10). */
 export const MAX_LEASE_MILLIS = 300;
-/** The shortest lease that can be set. A shorter one could expire before the next heartbeat renews it. */
+/** The shortest lease that can be configured. A shorter lease could expire before the next heartbeat renews it. */
 export const MIN_LEASE_MILLIS = 100;
 /** A lease must last at least this many heartbeat intervals, so that a late heartbeat can still renew it. */
 const LEASE_IN_HEARTBEATS = 1.5;
@@ -40,8 +43,9 @@ export interface WorkerTiming {
 }
 
 /**
- * Checks a scribe's timing options. `term` is the term on its disk. A restarted scribe must assume that it has granted
- * a lease (R10), except in term 1, before any leader was elected.
+ * Checks a scribe's timing options, and fills in the defaults. `term` is the term on the scribe's disk. A scribe that
+ * starts must assume that it granted a lease just before it stopped (R10). In term 1 it need not, because that term
+ * has no leader.
  */
 export function scribeTiming(settings: ScribeTiming, term: Term): ScribeOptions {
   return {
@@ -51,18 +55,18 @@ export function scribeTiming(settings: ScribeTiming, term: Term): ScribeOptions 
   };
 }
 
-/** Checks a worker's timing options. Throws BAD_OPTION if one is out of bounds or does not fit the others. */
+/** Checks a worker's timing options. Throws BAD_OPTION if an option is out of bounds or conflicts with another. */
 export function workerTiming(settings: WorkerTiming): WorkerOptions {
   const electionTimeoutMinMillis = electionTimeout(settings.electionTimeoutMillis);
   const typical = Math.floor(electionTimeoutMinMillis / HEARTBEATS);
   const heartbeatMillis = inBounds('heartbeatMillis', settings.heartbeatMillis ?? typical, HEARTBEAT_BOUNDS);
   if (heartbeatMillis * MIN_HEARTBEATS > electionTimeoutMinMillis) {
-    const rule = `heartbeatMillis is at most a third of electionTimeoutMillis (${electionTimeoutMinMillis})`;
+    const rule = `heartbeatMillis must be at most a third of electionTimeoutMillis (${electionTimeoutMinMillis})`;
     throw bad(rule, heartbeatMillis);
   }
   const leaseMillis = lease('leaseMillis', settings.leaseMillis);
   if (leaseMillis > 0 && leaseMillis < LEASE_IN_HEARTBEATS * heartbeatMillis) {
-    const rule = `leaseMillis is 0, or at least half as long again as heartbeatMillis (${heartbeatMillis})`;
+    const rule = `leaseMillis must be 0, or at least 1.5 times heartbeatMillis (${heartbeatMillis})`;
     throw bad(rule, leaseMillis);
   }
   const electionTimeoutMaxMillis = 2 * electionTimeoutMinMillis;
@@ -85,12 +89,12 @@ const isWithin = (millis: number, { min, max }: Bounds): boolean =>
 
 function inBounds(name: string, millis: number, bounds: Bounds): number {
   if (isWithin(millis, bounds)) return millis;
-  throw bad(`${name} is a whole number from ${bounds.min} to ${bounds.max}`, millis);
+  throw bad(`${name} must be a whole number from ${bounds.min} to ${bounds.max}`, millis);
 }
 
 function lease(name: string, millis = 0): number {
   if (millis === 0 || isWithin(millis, { min: MIN_LEASE_MILLIS, max: MAX_LEASE_MILLIS })) return millis;
-  throw bad(`${name} is 0, or a whole number from ${MIN_LEASE_MILLIS} to ${MAX_LEASE_MILLIS}`, millis);
+  throw bad(`${name} must be 0, or a whole number from ${MIN_LEASE_MILLIS} to ${MAX_LEASE_MILLIS}`, millis);
 }
 
 const bad = (rule: string, given: number): ScriptoriumError =>
@@ -110,5 +114,5 @@ const BOUNDS = {
   maxUnappliedBytes: 64 * MEBIBYTE,
 };
 
-/** How long a scribe must be dead before a spare replaces it. The default outlasts the reboot of a machine. */
+/** How long a scribe must be dead before a spare replaces it. The default is longer than a server takes to reboot. */
 export const REPLACE_AFTER_MILLIS = { min: 5000, default: 10 * 60_000 };

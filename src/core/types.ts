@@ -1,6 +1,12 @@
-/** Basic types. Indexes and terms are below 2^53. Times are in milliseconds; compare only those of one clock. */
+/**
+ * The basic types of the consensus protocol. Indexes and terms are below 2^53. Times are in milliseconds, and two times
+ * may be compared only if they come from the same clock.
+ */
 
-/** A number or string type with its own name. The compiler rejects a term as an index, but accepts a plain number. */
+/**
+ * A number or string type that the compiler tells apart by `Name`. For example, a `Term` cannot be passed as an
+ * `Index`, but a plain number can.
+ */
 export type Named<Value, Name extends string> = Value & { readonly is?: Name };
 
 /** Position of an entry in the log: 1, 2, 3 and so on, without gaps. 0 means "before the first entry". */
@@ -12,13 +18,13 @@ export type Term = Named<number, 'term'>;
 /** Identifies one run of a worker process: 128 random bits as 32 hex digits, new at every start (R1). */
 export type Incarnation = Named<string, 'incarnation'>;
 
-/** The name of a scribe, for people. If the scribe's disk is replaced, the new disk may get the same name. */
+/** The human-readable name of a scribe. If the scribe's disk is replaced, the new disk may get the same name. */
 export type ScribeId = Named<string, 'scribe id'>;
 
 /** Id of a scribe's disk: 32 hex digits, created when the disk is formatted. Votes count per disk (R26). */
 export type StorageUuid = Named<string, 'storage uuid'>;
 
-/** Identifies one log entry for ever. Two logs that share an entry also share all entries before it (Log Matching). */
+/** Uniquely identifies a log entry. Two logs that share an entry also share all entries before it (Log Matching). */
 export interface EntryId {
   /** The entry's position in the log, from 1. */
   readonly index: Index;
@@ -36,8 +42,8 @@ export const FIRST_TERM: Term = 1;
  * - `noop`: the first entry of a leader's term.
  * - `command`: commands for the state machine.
  * - `configuration`: the scribes and their quorums.
- * - `skip`: an operator's order that no state machine apply a certain earlier entry (R33).
- * - `codeUpgrade`: an operator's order that other code run the state machine from here on.
+ * - `skip`: an operator's order to all state machines not to apply a certain earlier entry (R33).
+ * - `codeUpgrade`: an order to run the state machine with different code from this entry on.
  * - `synthetic`: the load of a benchmark, or a `ReplayNote`. No state machine sees these entries.
  * - a bulk kind: see `BulkKind`.
  */
@@ -61,7 +67,7 @@ export interface DataBlobRange {
   readonly length: number;
 }
 
-/** True for batches that carry what callers propose. Every other batch is one entry that the cluster needs itself. */
+/** True for batches that carry what clients propose. Any other batch is a single entry for the cluster's own use. */
 export const isLoad = (kind: BatchKind): boolean => kind === 'command' || kind === 'synthetic' || isBulk(kind);
 
 /** Identifies the code of a state machine by the hash of its bundle, or by its version, as 32 hex digits. */
@@ -74,31 +80,37 @@ export interface MachineCode {
   /** 32 hex digits. */
   readonly hash: string;
   /**
-   * Set if an operator has upgraded to this code by hand. It lists the replaced code, which the workers' command lines
-   * may still name, and which they must not deploy again.
+   * Set if an operator has upgraded to this code by hand. Workers automatically deploy the code that they were started
+   * with, which would undo that upgrade. So this lists the replaced code, which they must not deploy again.
    */
   readonly overrides?: readonly MachineCode[];
 }
 
 /** A change of the state machine's code, which all workers make at the same log entry. */
 export interface CodeUpgrade {
-  /** The code that applies the entries before it. */
+  /** The code that applies the entries before the upgrade. */
   readonly from: MachineCode;
-  /** The code that applies the entries after it. */
+  /** The code that applies the entries after the upgrade. */
   readonly to: MachineCode;
-  /** Set if `to` rebuilds the state from the log instead of taking it over. A replay has shown equal results. */
+  /**
+   * Set if `to` rebuilds the state by replaying the log, instead of taking over the state of `from`. The leader has
+   * checked beforehand that `to` gives the same results.
+   */
   readonly replays?: true;
 }
 
 /** A note that a leader logs, so that a worker that applies the log later can notice if it computes other results. */
 export type ReplayNote =
-  /** Every worker computes a state hash after this entry. The leader applies later entries on this Node.js version. */
+  /**
+   * Every worker computes a state hash after this entry. `nodeMajor` is the major version of Node.js on which the
+   * leader applies the entries that follow.
+   */
   | { readonly kind: 'mark'; readonly nodeMajor: number }
   /** The state hash that the leader computed at the mark in the entry `index`. */
   | { readonly kind: 'stateHash'; readonly index: Index; readonly results: number; readonly digest: string | null }
   /**
-   * A leader on another version of Node.js takes over. Workers must use the snapshot up to `index`, and not a state
-   * that the new version has computed from older entries.
+   * A leader on another version of Node.js is taking over, and that version might compute other results from old
+   * entries. Workers on the new version must restore the snapshot at `index`, and not replay the entries up to it.
    */
   | { readonly kind: 'snapshot'; readonly index: Index }
   /** The state hash of an engine: hashes of part of its state before this entry, in the engine's own format. */
@@ -119,13 +131,13 @@ export const ANY_HASH = '0'.repeat(32);
 export const isNamingCommand = ({ from }: CodeUpgrade): boolean => from.hash === ANY_HASH;
 
 /**
- * How much memory a state uses. The limit is either the heap's, or the container's. Against the container's limit, the
- * rest of the process and the copy needed for a snapshot count too.
+ * How much memory a state machine's state uses. The limit is either the heap's or the container's. With the container's
+ * limit, the use also includes the rest of the process, and the copy of the state that a snapshot needs.
  */
 export interface MemoryUse {
-  /** Part of `limitBytes` that the state needs. The state machine dies shortly before 1. */
+  /** The fraction of `limitBytes` that is needed. The state machine dies shortly before this reaches 1. */
   readonly share: number;
-  /** The limit of which `share` is a part. */
+  /** The memory limit, in bytes. */
   readonly limitBytes: number;
 }
 
@@ -138,8 +150,8 @@ export interface StateDigest {
 }
 
 /**
- * Consecutive log entries of one term: the unit of transfer and storage. Nobody changes or splits `bytes` (which
- * include the header) after the leader has encoded them, so logs are truncated only at batch boundaries.
+ * Consecutive log entries of one term: the unit of transfer and storage. Once the leader has encoded a batch, its bytes
+ * are never changed or split. Logs are therefore truncated only at batch boundaries.
  */
 export interface Batch {
   /** What its entries are. */
@@ -194,7 +206,7 @@ export interface Quorums {
   readonly vote: number;
 }
 
-/** Scribes that decide together. Without `quorums`, a majority decides, however many scribes there are. */
+/** A set of voting scribes. Without `quorums`, a majority of them decides. */
 export interface Voters {
   /** Each has one vote. */
   readonly scribes: readonly ScribeMember[];
@@ -215,9 +227,15 @@ export interface Configuration extends Voters {
    * read back and verified, at a time when every worker could read the archive. Absent if no data blob is cold.
    */
   readonly coldThrough?: number;
-  /** Set once the archive is turned off. The log and the snapshots still hold data that needs protocol 19 or later. */
+  /**
+   * Set once the archive has been turned off. The log and the snapshots still hold data from the time of the archive,
+   * so servers still need protocol version 19 or later.
+   */
   readonly hadArchive?: true;
-  /** Set by a restore or a recovery, until an archive is set. The `RestoreMark` in the log needs protocol 19. */
+  /**
+   * Set from a restore or a recovery until an archive is configured. The log holds a `RestoreMark`, so servers need
+   * protocol version 19 or later.
+   */
   readonly wasRestored?: true;
 }
 
@@ -227,9 +245,12 @@ export interface ArchiveSetting {
   readonly url: string;
   /** The fingerprint of the key that encrypts the archive, as 8 to 64 hex digits. Absent if it is not encrypted. */
   readonly keyId?: string;
-  /** How far back a restore must be possible, from 1 to 65535 days; absent: nothing is ever removed. */
+  /** How far back a restore must be possible, from 1 to 65535 days. If absent, the archive keeps everything. */
   readonly retentionDays?: number;
-  /** True if a scribe that is short of space may delete old data blobs that the archive holds. Absent: backup only. */
+  /**
+   * True if a scribe that is short of space may delete old data blobs that the archive holds. If absent, the archive is
+   * only a backup.
+   */
   readonly tiering?: boolean;
 }
 

@@ -11,9 +11,12 @@ import { compareIds, type EntryId, type HardState } from './types.ts';
 export interface Voter {
   readonly hardState: HardState;
   readonly tail: EntryId;
-  /** True if a live leader or a lease forbids the vote. A leader that asked for this election does not forbid it. */
+  /**
+   * True if the scribe must not vote, because it has recently heard from a leader or has granted a lease. A leader does
+   * not count here if it has asked the candidate to take over.
+   */
   readonly leaderLive: boolean;
-  /** True if the scribe's disk is a member of the cluster (R26). */
+  /** True if the scribe, as identified by its storage uuid, is a member of the cluster (R26). */
   readonly storageOk: boolean;
 }
 
@@ -40,7 +43,10 @@ export function decideVote(voter: Voter, request: Candidacy): VoteDecision {
   return { reason: 'granted', hardState: again ? null : { term: request.term, votedFor: request.incarnation } };
 }
 
-/** True if the scribe that sent this probe reply might grant a vote now. A transfer overrides a live leader. */
+/**
+ * True if the scribe that sent this probe reply might grant a vote now. In a transfer of leadership (`isTransfer`), a
+ * live leader does not prevent the vote.
+ */
 export function couldVote({ leaderLive, storage }: ProbeReply, isTransfer: boolean): boolean {
   return (isTransfer || !leaderLive) && storage !== 'not-member';
 }

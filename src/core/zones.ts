@@ -1,21 +1,28 @@
 /**
  * Works out what the loss of one zone would do to the scribes' quorums. A zone is a label for servers that can fail
- * together. Quorums never count zones. Zones only decide which sets of scribes are refused, reported or preferred.
+ * together. A quorum counts scribes, regardless of their zones. Zones are used only to refuse or report a risky set of
+ * scribes, and to prefer a safer one.
  */
 import { type MembershipChange, planChange } from './membership.ts';
 import { quorumsOf } from './quorum.ts';
 import type { Configuration, ScribeId, StorageUuid, Voters } from './types.ts';
 
-/** A scribe's zone. Null if it has no label, undefined if its label is not known. Both count as a zone of its own. */
+/**
+ * Returns a scribe's zone: null if the scribe has no label, and undefined if its label is unknown. In both cases, the
+ * scribe counts as being alone in its zone.
+ */
 export type ZoneOf = (storageUuid: StorageUuid) => string | null | undefined;
 
 /** A zone without which no leader can be elected. */
 export interface ZoneRisk {
   readonly zone: string;
   readonly scribes: readonly ScribeId[];
-  /** How many scribes a vote quorum lacks without this zone. A commit quorum is never larger than a vote quorum. */
+  /**
+   * How many scribes are missing for a vote quorum if this zone is lost. The commit quorum needs no separate check,
+   * because it is never larger than the vote quorum.
+   */
   readonly shortfall: number;
-  /** True if the zone has a commit quorum, so that an acknowledged entry may be nowhere else. */
+  /** True if the zone alone contains a commit quorum, so an acknowledged entry may exist only in this zone. */
   readonly commitsAlone: boolean;
 }
 
@@ -43,8 +50,9 @@ export function describeRisk(voters: Voters, { zone, scribes, commitsAlone }: Zo
 }
 
 /**
- * Says how a change would make the loss of a zone worse than it is now. Returns null if it would not, so that a bad
- * layout can be fixed step by step. Also returns null if the change would be refused anyway, or is already done.
+ * Returns a text that says how `change` would make the loss of a zone worse than it is now, or null if it would not. A
+ * change that leaves a risk as it is passes, so that a bad layout can be fixed step by step. Also returns null if the
+ * change would be refused anyway, or is already done.
  */
 export function whyWorse(configuration: Configuration, change: MembershipChange, zoneOf: ZoneOf): string | null {
   const plan = planChange(configuration, change);
@@ -59,5 +67,5 @@ export function whyWorse(configuration: Configuration, change: MembershipChange,
   const zones = configuration.scribes.map(({ storageUuid }) => zoneOf(storageUuid));
   const isLabelled = !zones.includes(null) && zones.some((zone) => zone !== undefined);
   if (!isLabelled || !('member' in change) || zoneOf(change.member.storageUuid) !== null) return null;
-  return `scribe ${change.member.scribeId} has no zone, so it may share one with any other`;
+  return `scribe ${change.member.scribeId} has no zone label, so it may share a zone with any other scribe`;
 }

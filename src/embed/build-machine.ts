@@ -5,15 +5,15 @@ import { installedFile } from './installed.ts';
 export interface BuildMachineOptions {
   /** The path or file URL of the state machine's module. It may be TypeScript. */
   readonly module: string | URL;
-  /** The path or file URL of the module to write. Its name ends in `.js` or `.mjs`. Missing directories are made. */
+  /** The path or file URL of the module to write. It must end in `.js` or `.mjs`. Missing directories are created. */
   readonly out: string | URL;
 }
 
 /** The result of `buildMachine`. */
 export interface BuildMachineResult {
   /**
-   * The hash of the code, as 32 hex digits. `status` shows this hash for a machine without settings. Workers that
-   * bundle the source themselves compute the same hash.
+   * The hash of the code, as 32 hex digits. Workers that bundle the source themselves compute the same hash. `status`
+   * shows this hash if the machine has no settings; otherwise it shows a hash of the code and the settings.
    */
   readonly hash: string;
   /** The absolute path of the built module. */
@@ -28,8 +28,8 @@ export interface BuildMachineResult {
  * time. Files from an earlier build are replaced, but no other file is overwritten.
  * @example
  *   await buildMachine({ module: 'src/seats.ts', out: 'src/seats.built.js' });
- * @throws BAD_OPTION, also if the machine is not a module of its own or uses its host's environment;
- * STATE_MACHINE_FAILED if a file of the module is missing or has an error.
+ * @throws BAD_OPTION for a wrong option, or if the machine is not in a module of its own or uses its host's
+ * environment. STATE_MACHINE_FAILED if a file of the module is missing or has an error.
  */
 export async function buildMachine(options: BuildMachineOptions): Promise<BuildMachineResult> {
   // Bundlers cannot follow this import, so the build code does not end up in an application's bundle.

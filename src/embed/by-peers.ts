@@ -1,6 +1,7 @@
 /**
  * Runs a scribe, a worker or both, given only the addresses of their peers and the cluster's secret. `startNode` and
- * every command with `--peers` use this file; they differ only in the further options that they give to the servers.
+ * every CLI command with `--peers` use this file. These callers differ only in the other options that they pass to the
+ * servers.
  *
  * The scribe starts first. If its directory is blank, it forms a new cluster with its peers, or prepares to join their
  * cluster. The worker then finds out the cluster's id, and starts on the same port. The steps themselves are in
@@ -33,18 +34,18 @@ import { checkReachable, type OptionNames, ownPeer, peersAt } from '../ops/boots
 import { form, readVolume, type Volume } from '../ops/bootstrap/volume.ts';
 import type { JournalIdentity } from '../storage/journal-types.ts';
 
-/** The port of a worker that has no scribe beside it and was given no address. */
+/** The default port of a worker that runs without a scribe and was given no address. */
 const WORKER_PORT = 7120;
 const CHECK_MILLIS = 5000;
 const POLL_MILLIS = { min: 10, max: 250 };
-/** The id of a scribe that was first started without an address. */
+/** The id that a scribe gets if it has no address when it is first started. */
 const FIRST = 'first';
 
 /** The network options of a server, as derived from the address, the peers and the secret. */
 interface Place {
   readonly host: string;
   readonly port: number;
-  /** The server's side of a port that the scribe and the worker share. */
+  /** If the scribe and the worker share one port, the handle through which this server uses that port. */
   readonly share?: PortShare | undefined;
   readonly advertise: string | undefined;
   readonly tls: Security;
@@ -67,11 +68,11 @@ export interface ScribeRole extends Volume {
 
 /** The options of the worker, and the caller's function that starts the worker. */
 export interface WorkerRole {
-  /** The worker's id. Default: the id of the scribe beside it, or else a newly generated id. */
+  /** The worker's id. Default: the id of this node's scribe, or a newly generated id if the node has no scribe. */
   readonly id?: string | undefined;
   /** The URL of the cluster's archive, if it has an archive. */
   readonly archive: string | undefined;
-  /** The ids of earlier clusters in the archive, beside which the user allows a new, empty cluster to start. */
+  /** A new, empty cluster may start even though its archive holds the history of the clusters with these ids. */
   readonly startEmptyBeside: readonly string[];
   start(place: WorkerPlace): Promise<WorkerNode>;
 }
@@ -81,7 +82,7 @@ export interface Plan {
   readonly address: string | undefined;
   readonly listen: string | undefined;
   readonly peers: readonly string[];
-  /** The cluster's secret, or null for a single node on a loopback address. `Servers.stop` closes it. */
+  /** The cluster's secret, or null for a single node on a loopback address. `Servers.stop` calls its `close` method. */
   readonly secret: Secret | null;
   readonly scribe: ScribeRole | null;
   readonly worker: WorkerRole | null;
@@ -99,8 +100,8 @@ export const newWorkerId = (): string =>
     .slice(-40)}-${randomHex(2)}`;
 
 /**
- * Returns the host to listen on for an advertised host: all interfaces, unless it is a loopback address. In a pod or
- * behind NAT, the advertised address may not belong to any local interface.
+ * Returns the host to listen on, given the advertised host. A loopback address is used as it is. Otherwise the server
+ * listens on all interfaces, because in a pod or behind NAT the advertised address may belong to no local interface.
  */
 const listeningHost = (host: string): string => (isLoopback(host) ? host : host.includes(':') ? '::' : '0.0.0.0');
 
@@ -118,35 +119,43 @@ function peersOf(plan: Plan): { readonly own?: Peer | undefined; readonly others
   const bad = (name: string, why: string) => new ScriptoriumError('BAD_OPTION', `${name}: ${why}`);
   if (address !== undefined) checkReachable(address, names.address);
   const isListed = address !== undefined && peers.includes(address);
-  if (scribe === null && peers.length === 0) throw bad(names.peers, 'it is missing; a worker alone needs the scribes');
+  if (scribe === null && peers.length === 0)
+    throw bad(names.peers, 'it is missing; a node that runs only a worker needs the addresses of the scribes');
   if (scribe === null && isListed)
-    throw bad(names.peers, `${address} is only a worker; name only the scribes, on every node`);
+    throw bad(names.peers, `${address} runs only a worker; on every node, name only the scribes in this list`);
   const all = peersAt(scribe === null || address === undefined || isListed ? peers : [...peers, address], names.peers);
   const own = scribe === null ? undefined : ownPeer(all, address ?? listen, hostname());
   if (scribe !== null && own === undefined && all.length > 0)
     throw bad(
       names.peers,
-      `none of them is called like this host, ${hostname()}; say with ${names.address} which peer this node is`,
+      `no peer matches this host's name, ${hostname()}; set ${names.address} to this node's own address in the list`,
     );
   if (scribe !== null && own === undefined && listen !== undefined)
-    throw bad(names.listen, `it needs ${names.address}`);
+    throw bad(names.listen, `it requires ${names.address}`);
   const others = all.filter((peer) => peer !== own);
   const open = others[0]?.address ?? [own?.address, listen].find((at) => at && !isLoopback(splitAddress(at).host));
   if (secret === null && open !== undefined)
-    throw bad(names.secret, `it is needed for ${open}; \`openssl rand -hex 32\` makes one, which all nodes get`);
+    throw bad(
+      names.secret,
+      `it is needed for ${open}; create a secret with \`openssl rand -hex 32\`, and give the same one to every node`,
+    );
   return { own, others };
 }
 
 /** The running scribe and worker of one node. */
 export class Servers {
-  /** Null until the scribe runs, or if the node has no scribe. The same holds for `worker`. */
+  /** Null until the scribe runs, or if the node has no scribe. */
   scribe: ScribeNode | null = null;
+  /** Null until the worker runs, or if the node has no worker. */
   worker: WorkerNode | null = null;
   /** `host:port` at which other nodes reach these servers. For a worker without an address, empty until it starts. */
   address: string;
-  /** The newest TLS credentials: at first valid for no cluster, then the scribe's, and finally the worker's. */
+  /**
+   * The most recent TLS credentials. While the cluster's id is unknown, they belong to no cluster. They are replaced
+   * with the scribe's credentials when the scribe starts, and with the worker's when the worker starts.
+   */
   security: Security = LOOPBACK_ONLY;
-  /** Resolves when all roles run. Rejects with the cause of `failed`, or with CLOSED after `stop`. */
+  /** Resolves when all servers run. Rejects with the error that `failed` reports, or with CLOSED after `stop`. */
   readonly started: Promise<void>;
   /** Resolves with the cause if a server cannot start or cannot continue. The owner must then call `stop`. */
   readonly failed: Promise<unknown>;
@@ -162,7 +171,10 @@ export class Servers {
   readonly #watches: PeriodicTask[] = [];
   #stopping: Promise<void> | null = null;
 
-  /** Resolves when all roles run, or begin to wait for their peers. If this rejects, nothing is left running. */
+  /**
+   * Starts the servers. Resolves when all of them run, or earlier if the start has to wait for peers. If the promise
+   * rejects, nothing is left running.
+   */
   static async start(plan: Plan): Promise<Servers> {
     const servers = new Servers(plan);
     try {
@@ -193,8 +205,8 @@ export class Servers {
   }
 
   /**
-   * Returns why the node is not ready, or null if it is. A scribe that has no vote yet is not ready, so that a rolling
-   * restart waits for it.
+   * Returns why the node is not ready, or null if it is ready. A scribe that is not a voter yet counts as not ready, so
+   * that a rolling restart waits for it.
    */
   whyNotReady(): string | null {
     if (this.#stopping !== null) return 'the node was stopped';
@@ -207,7 +219,7 @@ export class Servers {
   /**
    * Resolves with true once `holds` returns true, or with false if the servers stop or fail. The condition is checked
    * whenever the servers announce a change, and also by polling at growing intervals. Polling is needed because a
-   * server does not announce that it has caught up with the log; that would slow down every append.
+   * server does not announce that it has caught up with the log. Such an announcement would slow down every append.
    */
   async until(holds: () => boolean): Promise<boolean> {
     let millis = POLL_MILLIS.min;
@@ -233,7 +245,7 @@ export class Servers {
     await this.#joining;
     this.#plan.secret?.close();
     const closed = this.#port?.close();
-    // Throw without waiting for the port, because a server that failed to stop may keep its connections open for ever.
+    // Throw without waiting for the port, because a server that failed to stop may keep its connections open forever.
     if (errors.length > 0) throw errors[0];
     await closed;
   }
@@ -253,7 +265,7 @@ export class Servers {
     this.#hasStarted = true;
   }
 
-  /** Ends any wait for peers before the next step of the start. Throws if the node was stopped meanwhile. */
+  /** Call this between the steps of the start. Marks any wait for peers as over, and throws if the node was stopped. */
   #proceed(): void {
     this.#peering.waiter.end();
     this.#controller.signal.throwIfAborted();
@@ -269,9 +281,10 @@ export class Servers {
     const hosts = [splitAddress(own.address).host];
     this.security = await peering.securityOf({ clusterId: NO_CLUSTER, role: 'scribe', id: own.scribeId }, hosts);
     const localVolume = { ...role, own, listen };
-    // If a blank scribe has no peers, they may have been left out by mistake. With `mayBeMissed`, the scribe forms a
-    // new cluster only after no server of another cluster has called it for a while. A scribe with separate workers
-    // cannot wait for that, because its old workers keep calling until it has formed the new cluster.
+    // A blank scribe without peers may be a wiped member of an existing cluster, whose peers were omitted by mistake.
+    // So if `mayBeMissed` is true, the scribe forms a new cluster only after no server of another cluster has connected
+    // to it for a while. A scribe that runs without a worker skips this wait if it lists itself as a peer. Its workers
+    // run separately, and would keep connecting on behalf of the old cluster until the new cluster is formed.
     const isAlone = (this.#plan.worker === null ? this.#plan.peers : peering.others).length === 0;
     const mayBeMissed = given !== undefined && isAlone && peering.secret !== null;
     let formatted = await readVolume(role);
@@ -291,17 +304,17 @@ export class Servers {
     void scribe.failed.then(this.#fail);
     this.#joining = this.#join(scribe).catch(this.#fail);
     const compare = async () => reportUnlisted(peering, scribe);
-    const failure = 'the scribe cannot compare its peers with the members';
+    const failure = "the scribe cannot compare its list of peers with the cluster's members";
     this.#watches.push(periodicJob(scribe.metrics.alarms, failure, CHECK_MILLIS, compare));
   }
 
-  /** Makes a scribe that has no vote yet a voting member of its cluster. */
+  /** Makes the scribe a voting member of its cluster, if it is not one yet. */
   async #join(scribe: ScribeNode): Promise<void> {
     if (!wantsToJoin(scribe.status())) return;
     const { clusterId } = scribe;
     const security = await this.#peering.securityOf({ clusterId, role: 'admin', id: scribe.status().scribeId });
     await join(() => scribe.status(), { clusterId, security, scribes: this.#scribes, workers: [] }, this.#joiner);
-    if (scribe.status().state === 'ok') this.#plan.log.info({}, 'this scribe votes now');
+    if (scribe.status().state === 'ok') this.#plan.log.info({}, 'this scribe is now a voter');
   }
 
   async #startWorker({ id: given, archive, startEmptyBeside, start }: WorkerRole): Promise<void> {
@@ -344,7 +357,7 @@ export class Servers {
     this.security = tls;
     void worker.failed.then(this.#fail);
     if (peering.others.length === 0) return;
-    const failure = 'the worker cannot ask its peers for their cluster';
+    const failure = 'the worker cannot ask its peers which cluster they belong to';
     const watch = periodicJob(worker.alarms, failure, CHECK_MILLIS, async () => {
       const error = await whyLeftBehind(peering, worker, scribes.length);
       if (error !== null) this.#fail(error);

@@ -51,7 +51,10 @@ export class Callee {
     servers.started.then(begin, () => {}); // a failure to start is reported through `servers.failed`
   }
 
-  /** Starts the calls in a frame. Once all its writes have ended, a large frame's buffer is sent back for reuse. */
+  /**
+   * Starts the calls in a frame from the application's thread. If the frame is large, its buffer is sent back for reuse
+   * once all write calls in the frame have ended.
+   */
   receiveFrame(frame: Frame): void {
     const writes: Promise<void>[] = [];
     readFrame(frame, (item) => (item.flags & READS ? this.#read(item) : writes.push(this.#write(item))));
@@ -103,8 +106,8 @@ export class Callee {
 
   #read(item: Received): void {
     const { id, flags, count } = item;
-    // The queries are copied out of the frame, because the worker may hold a query for minutes, even after its call
-    // ends.
+    // Copy the queries out of the frame, whose buffer is reused. The worker may keep a query for minutes, even after
+    // the call has ended.
     const queries = queriesIn(Buffer.from(item.bytes));
     const answer = (value: number, bytes: Uint8Array): void => this.#answer({ id, flags, count, value, bytes });
     const refuse = (position: number, error: unknown): void =>
@@ -127,7 +130,7 @@ export class Callee {
     const { worker } = this.#servers;
     if (worker !== null && this.#early.size === 0) return use(worker, options);
     if (!this.#hasWorker) {
-      const message = 'this node is only a scribe; give it the role worker, or call through a Client';
+      const message = 'this node is only a scribe; give it the role `worker`, or call the cluster through a `Client`';
       return Promise.reject(new ScriptoriumError('BAD_OPTION', message));
     }
     return this.#wait<number>(options, (call) => {
@@ -146,7 +149,7 @@ export class Callee {
     const deadlineMillis = await caughtUp(options);
     const end = systemClock.now() + deadlineMillis;
     await servers.worker?.ready({ ...options, deadlineMillis });
-    // `worker.ready` may wait long for the leader to store the code. Check again that this node is still caught up.
+    // `worker.ready` waits for the leader to store the code, which can be slow. The node may have fallen behind since.
     await caughtUp({ ...options, deadlineMillis: Math.max(1, Math.ceil(end - systemClock.now())) });
   }
 

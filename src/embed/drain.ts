@@ -1,13 +1,14 @@
 /**
  * The first phase of `node.stop()`: ends the application's long-running loops, such as consumers, and waits for them
- * and for all open calls. Then it closes the caller, so that further calls are refused.
+ * and for all unanswered calls. It then closes the `Caller`, which sends the application's calls to the node's thread,
+ * so that further calls are refused.
  */
 import { setStallAwareTimeout, systemClock } from '../base/clock.ts';
 import type { Caller } from './channel/caller.ts';
 
 /**
- * How often to wait for the open calls. One operation of the application may make several calls in a row, so waiting
- * once is not enough. The number is limited, because under steady load there is always another call.
+ * How many times to wait for the unanswered calls. One operation of the application may make several calls in a row, so
+ * waiting once is not enough. The number is limited, because under steady load there is always another call.
  */
 const MAX_ROUNDS = 4;
 
@@ -29,7 +30,7 @@ export class Drain {
   }
 
   /**
-   * Registers a loop, whose `end` is called at the stop. The loop must call the returned function once it has ended.
+   * Registers a loop. `end` is called when the node stops. The loop must call the returned function once it has ended.
    */
   add(end: () => void): () => void {
     let done: () => void;
@@ -44,7 +45,7 @@ export class Drain {
     };
   }
 
-  /** Drains for at most `millis`, and then closes the caller. Resolves with false if the time ran out. */
+  /** Waits at most `millis` for loops and calls, and then closes the `Caller`. Resolves with false on a timeout. */
   async run(millis: number): Promise<boolean> {
     let cancel = (): void => {};
     const timeUp = new Promise<boolean>((resolve) => {

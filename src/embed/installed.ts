@@ -1,8 +1,8 @@
 /**
- * Finds the installed files of scriptorium. Threads must be started from real files, so this is needed when an
- * application's bundler has copied this code into a bundle.
+ * Finds the files of the installed scriptorium package. An application's bundler may have copied this code into a
+ * bundle, but threads can be started only from the package's own files.
  */
-// The import is renamed, because bundles often get a banner line that also imports `createRequire`.
+// The import is renamed to avoid a name clash: bundlers often prepend a line that also imports `createRequire`.
 import { createRequire as requireFrom } from 'node:module';
 import { pathToFileURL } from 'node:url';
 import { ScriptoriumError } from '../base/errors.ts';
@@ -26,7 +26,7 @@ export function installedFile(path: string): URL {
     // Scriptorium is not installed. The error below reports that.
   }
   const why =
-    `a bundle cannot hold the threads and the native journal of scriptorium ${VERSION}, ` +
+    `scriptorium ${VERSION} cannot load its threads and its native journal from an application's bundle, ` +
     `and ${found} is installed beside ${here}`;
   throw new ScriptoriumError('NOT_BUILT', `${why}; install version ${VERSION} there`);
 }

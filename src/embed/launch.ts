@@ -16,7 +16,7 @@ export async function launch(options: NodeOptions): Promise<EmbeddedNode> {
   if (machineSettings !== undefined && machine === undefined)
     throw new ScriptoriumError(
       'BAD_OPTION',
-      'settings: they belong to a state machine; give `machine` too, or leave them out',
+      'settings: this option requires a state machine; pass `machine` too, or leave out `settings`',
     );
   const source = machine === undefined ? null : await sourceOf(machine, settings.secret, machineSettings);
   checkServerRuntime();

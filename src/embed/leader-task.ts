@@ -11,7 +11,7 @@ const FIRST_PAUSE_MILLIS = 100;
 const LONGEST_PAUSE_MILLIS = 10_000;
 /** A task that keeps running after its signal was aborted is reported at this interval. */
 const LINGER_MILLIS = 10_000;
-const LINGERS = 'the task goes on although its signal is aborted, and is not called again before it has ended';
+const LINGERS = 'the task is still running although its signal is aborted; it will not be called again until it ends';
 
 export class LeaderTask {
   readonly #task: (signal: AbortSignal, term: number) => unknown;
@@ -57,8 +57,8 @@ export class LeaderTask {
   }
 
   /**
-   * Calls the task, and reports it if it keeps running after an abort. Such a task overlaps with the task of the next
-   * leader. If it hangs, it also keeps this node from running the task in later terms.
+   * Calls the task, and reports an error if the task keeps running after an abort. Such a task overlaps with the next
+   * leader's task. If it never ends, this node cannot run the task in any later term.
    */
   async #call(signal: AbortSignal, term: number): Promise<void> {
     const task = this.#task;

@@ -18,7 +18,7 @@ export async function sourceOf(machine: unknown, secret?: unknown, settings?: un
   if (options.settings !== undefined)
     throw new ScriptoriumError(
       'BAD_OPTION',
-      'machine.settings: give them beside it, as in startNode({ machine, settings })',
+      'machine.settings: pass the settings as a separate option, as in startNode({ machine, settings })',
     );
   if (options.version !== undefined && encodeSettings(settings) !== undefined)
     throw new ScriptoriumError('BAD_OPTION', `the state machine "${options.name}" takes no settings; leave them out`);
@@ -31,10 +31,10 @@ export async function sourceOf(machine: unknown, secret?: unknown, settings?: un
   if (spellingsOf(secret).some((text) => release.bundle.settings?.includes(text)))
     throw new ScriptoriumError(
       'BAD_OPTION',
-      'settings: they have the secret, and would be stored on the scribes and in archives; leave it out',
+      'settings: they contain the secret, and would be stored on the scribes and in archives; remove the secret',
     );
   if (!spellingsOf(secret).some((text) => release.bundle.text.includes(text))) return { ...options, ...release };
-  const why = 'its code has the secret, and would be stored on the scribes and in archives';
+  const why = 'its code contains the secret, and would be stored on the scribes and in archives';
   throw new ScriptoriumError('BAD_OPTION', `machine: ${why}; keep the secret out of the files that it imports`);
 }
 

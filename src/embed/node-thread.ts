@@ -1,5 +1,5 @@
 /**
- * The application's handle on the node's thread, whose program is thread.ts. It starts and stops that thread, and
+ * The application's handle on the node's thread, which runs thread.ts. `NodeThread` starts and stops that thread, and
  * dispatches the messages that come from it.
  */
 import {
@@ -36,7 +36,7 @@ export interface ThreadData {
 interface Observer {
   /** Called when the leader, the members or the alarms have changed. */
   viewed(view: View): void;
-  /** Called at most once, when the node has failed. The thread then ends by itself. */
+  /** Called at most once, when the node has failed. The thread then exits without a call of `stop`. */
   failed(error: Error): void;
 }
 
@@ -52,7 +52,10 @@ const STOP_MILLIS = 40_000;
 
 export class NodeThread {
   readonly caller: Caller;
-  /** Resolves when the node has started. Rejects only after the thread has ended, so a retry can follow at once. */
+  /**
+   * Resolves when the node has started. If the start fails, rejects only after the thread has exited, so that the
+   * caller can retry immediately.
+   */
   readonly started: Promise<void>;
   /** The node's `host:port`. Empty until the node has started. */
   address = '';

@@ -49,7 +49,8 @@ export interface NodeEvents {
   /** `node.members` has changed. */
   members: [members: readonly Member[]];
   /**
-   * The first alarm with a given code and severity was raised in this node, or the last such alarm ended (`isOver`).
+   * An alarm was raised in this node, or has ended (`isOver`). Alarms with the same code and severity count as one: the
+   * event fires when the first of them is raised, and when the last of them ends.
    */
   alarm: [alarm: Alarm & { readonly isOver: boolean }];
   /** The node has failed and stopped. Without a listener this ends the process, so that a supervisor can restart it. */
@@ -106,7 +107,7 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
     this.#thread = thread;
     this.#log = log;
     this.#drain = new Drain(thread.caller, (error) =>
-      log.warn({ error: shown(error) }, 'a function of onStop has thrown'),
+      log.warn({ error: shown(error) }, 'an onStop callback threw an error'),
     );
     this.#handlers = new Handlers(this, thread);
     const done = this.#drain.add(() => void this.#handlers.close().then(done));
@@ -168,14 +169,14 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
 
   /**
    * Resolves when the cluster has formed and has a leader, and this node has caught up. Without `deadlineMillis` it
-   * waits as long as that takes, and logs a warning about what is missing after 10 s and then every minute.
+   * waits as long as that takes. It then logs a warning that says what is missing, after 10 s and then every minute.
    * @example await node.ready({ deadlineMillis: 30_000 });
    * @throws DEADLINE_BEFORE_SEND or NO_QUORUM at the deadline, with what is missing; BAD_OPTION, CLOSED.
    */
   async ready(options: CallOptions = NO_OPTIONS): Promise<void> {
     checkCallOptions(options);
     const { signal, deadlineMillis } = options;
-    // `stop` aborts this wait. Otherwise it would wait for peers that may never come.
+    // `stop` must abort this wait, or `stop` itself would have to wait for peers that may never start.
     const own = new AbortController();
     const abort = (): void => own.abort(signal?.reason);
     const releases = [onAbort(signal, abort), this.onStop(abort)];
@@ -223,8 +224,8 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
 
   /**
    * Adds the node's metrics to a `Registry` of prom-client until the node stops. They have the node's address as the
-   * label `node`, and are read at each scrape. Process metrics are not added, nor any name that the registry has
-   * already.
+   * label `node`, and are read at each scrape. Process metrics are left out, and so is any metric whose name is already
+   * in the registry.
    * @example await node.registerMetrics(registry);
    * @throws BAD_OPTION.
    */
@@ -238,7 +239,8 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
    * after a pause of up to 10 s. The promise resolves when the task has ended permanently.
    *
    * A node that is cut off, paused or busy learns late that it was replaced, so the tasks of two nodes can overlap.
-   * Where that matters, pass `term` along as a fencing token: a receiver that has seen a higher term must refuse it.
+   * Where that matters, pass `term` along as a fencing token: a receiver that has seen a higher term must refuse the
+   * request.
    * @example void node.whileLeader((signal, term) => exportOrders({ signal, fence: term }));
    * @throws BAD_OPTION.
    */
@@ -265,8 +267,8 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
   /**
    * Stops the node. First it ends `work`, `consume`, `follow`, `watch` and `whileLeader` without an error. It waits for
    * their handlers, which may still make calls, and for the calls in flight. Then it refuses calls with CLOSED,
-   * transfers leadership and stops. If no other node takes over, it first takes a snapshot, for up to 25 s. The port
-   * and the directory are free when the promise resolves.
+   * transfers leadership and stops. If no other node takes over, this node spends up to 25 s on a snapshot before it
+   * stops. The port and the directory are free when the promise resolves.
    * @example process.once('SIGTERM', () => node.stop());
    * @throws BAD_OPTION.
    */
@@ -288,7 +290,7 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
 
   async #stop(drainMillis: number): Promise<void> {
     if (!(await this.#drain.run(drainMillis)) && drainMillis > 0)
-      this.#log.warn({ drainMillis }, 'the node stops before all calls, consumers and tasks have ended');
+      this.#log.warn({ drainMillis }, 'stopping the node although some calls, consumers or tasks have not finished');
     await this.#thread.stop();
     this.#show({ ...this.#view, leader: null });
   }
@@ -320,7 +322,10 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
     return this.leader?.isSelf === true ? this.leader.term : null;
   }
 
-  /** Adopts a new view and emits events for the changes, each in its own microtask in case a listener throws. */
+  /**
+   * Adopts a new view and emits events for the changes. Each event gets its own microtask, so that a listener that
+   * throws cannot suppress the other events.
+   */
   #show(view: View): void {
     const before = this.#view;
     this.#view = view;

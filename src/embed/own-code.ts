@@ -11,8 +11,8 @@ import type { NodeSettings, Servers } from './servers.ts';
 const MAX_WAIT_MILLIS = 30_000;
 
 /**
- * Whether the node has no other peers and restarts with existing data. With peers, waiting would be pointless, because
- * a deploy needs them to restart too. Call this before the servers create files in the directory.
+ * Whether the node is its cluster's only peer, and restarts with existing data. A node with other peers does not wait,
+ * because a deploy needs those peers to restart too. Call this before the servers create files in the directory.
  */
 export const restartsAlone = ({ directory, address, peers = [] }: NodeSettings): boolean =>
   Array.isArray(peers) && peers.every((peer) => peer === address) && hasFiles(directory);
@@ -34,14 +34,17 @@ function canDeployAlone({ scribe, worker }: Servers): boolean {
   return !(noSpace || isHalted || hasOthers);
 }
 
-/** Resolves when the worker runs its own code, the deploy was refused or cannot happen, or MAX_WAIT_MILLIS are over. */
+/**
+ * Resolves when the worker runs the code that it was started with. Also resolves if the deploy was refused or cannot
+ * happen, and at the latest after MAX_WAIT_MILLIS.
+ */
 export async function ownCodeRuns(servers: Servers): Promise<void> {
   const end = systemClock.now() + MAX_WAIT_MILLIS;
   await servers.until(() => {
     if (systemClock.now() >= end || !canDeployAlone(servers)) return true;
     if (servers.whyNotReady() !== null) return false;
-    // The worker knows whether a deploy is needed only once it has applied the log. A pending deploy has a null
-    // refusal.
+    // The worker knows whether a deploy is needed only once it has applied the log (`isCurrent`). `deploy?.refusal` is
+    // null while a deploy is pending, a string if it was refused, and undefined if none is needed.
     const { worker } = servers;
     return worker === null || (worker.summary.isCurrent && worker.status().deploy?.refusal !== null);
   });

@@ -16,7 +16,10 @@ export interface RequestContext {
   readonly log: Logger;
   /** Aborted if the caller stops waiting. */
   readonly signal: AbortSignal;
-  /** Calls `use` with the remaining deadline once the worker runs. Rejects if the worker does not run in time. */
+  /**
+   * Waits until the worker is running, and calls `use` with options that hold the remaining deadline. Rejects if the
+   * worker does not start in time.
+   */
   withWorker<Result>(use: (worker: WorkerNode, options: CallOptions) => Promise<Result>): Promise<Result>;
   ready(): Promise<void>;
 }
@@ -49,7 +52,7 @@ export const REQUESTS = {
   }),
 
   taskFailed: ({ servers }: RequestContext, cause: string) =>
-    servers.worker?.alarms.raise(FAILING_LEADER_TASK, 'a task of whileLeader has failed', {
+    servers.worker?.alarms.raise(FAILING_LEADER_TASK, 'a task passed to `whileLeader` has failed', {
       cause,
       forMillis: 30_000,
     }),

@@ -26,7 +26,7 @@ import type { NodeSettings } from './settings.ts';
 
 export type { NodeSettings, Servers };
 
-/** The names by which error messages refer to the options. The command line has other names for the same options. */
+/** The option names to use in error messages. The command line shares those messages, but passes its own names. */
 const NAMES: OptionNames = {
   directory: 'directory',
   address: 'address',
@@ -67,7 +67,10 @@ interface Context {
   readonly bundle?: Bundle | undefined;
 }
 
-/** Resolves when the servers run, or begin to wait for their peers. `Servers.failed` reports any later failure. */
+/**
+ * Starts the node's scribe and worker. Resolves when they are running, or have begun to wait for their peers.
+ * `Servers.failed` reports any later failure.
+ */
 export async function startServers(settings: NodeSettings, context: Context): Promise<Servers> {
   checkSettings(settings);
   workerTiming(settings);

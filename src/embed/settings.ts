@@ -19,12 +19,12 @@ export interface NodeSettings
   /**
    * The directory for this node's copy of the log. It is created if it is missing. A node with an empty directory
    * copies the log from its peers before it votes.
-   * @defaultValue none, which only a node without a scribe may have
+   * @defaultValue none; it is required unless the node has no scribe
    */
   readonly directory?: string | undefined;
   /**
-   * `host:port` at which other nodes reach this node, spelt as in their `peers`.
-   * @defaultValue the peer that has this host's name; without peers, a free port of 127.0.0.1
+   * `host:port` at which other nodes reach this node, written exactly as in their `peers`.
+   * @defaultValue the entry of `peers` that has this host's name; without peers, a free port on 127.0.0.1
    */
   readonly address?: string | undefined;
   /**
@@ -33,16 +33,16 @@ export interface NodeSettings
    */
   readonly listen?: string | undefined;
   /**
-   * The addresses of all nodes that have a scribe. This node's own address is optional. The first start needs all these
-   * nodes to run. To grow the cluster, start all nodes with the longer list.
+   * The addresses of all nodes that have a scribe. This node's own address is optional. All these nodes must be running
+   * for the cluster to form at its first start. To grow the cluster, start all nodes with the longer list.
    * @defaultValue none: a cluster of one
    */
   readonly peers?: readonly string[] | undefined;
   /**
-   * At least 32 random bytes, as from `openssl rand -hex 32`, the same on all nodes. All certificates are derived from
-   * the secret, so it gives full access to the cluster. White space around it is ignored.
-   * @defaultValue none, which only a cluster of one on a loopback address may have: every user of this machine can then
-   * connect
+   * At least 32 random bytes, for example from `openssl rand -hex 32`. It must be the same on all nodes. All
+   * certificates are derived from the secret, so it gives full access to the cluster. White space around it is ignored.
+   * @defaultValue none, which is allowed only for a single node on a loopback address. Every user of the host can then
+   * connect.
    */
   readonly secret?: string | Uint8Array | undefined;
   /**
@@ -52,21 +52,22 @@ export interface NodeSettings
   readonly roles?: readonly ('scribe' | 'worker')[] | undefined;
   /**
    * The state machine.
-   * @defaultValue none, which only a node without a worker may have
+   * @defaultValue none; it is required unless the node has no worker
    */
   readonly machine?: MachineOptions | undefined;
   /**
    * A copy of the cluster's history in an S3 bucket or a folder.
-   * @defaultValue none, unless the log names one
+   * @defaultValue the archive that the cluster already uses, if any
    */
   readonly archive?: ArchiveOptions | undefined;
   /**
-   * The ids of the earlier clusters in `archive`, to confirm that a new, empty cluster is wanted. Without them, a new
-   * cluster refuses to start beside such an archive, because empty disks may mean that the data must be restored.
+   * Confirms that a new, empty cluster is wanted although `archive` holds the data of earlier clusters. List the ids of
+   * those clusters. Without this option, the new cluster refuses to start, because its empty disks may mean that the
+   * data was lost and must be restored.
    */
   readonly startEmptyBeside?: readonly string[] | undefined;
   /**
-   * Start even if the file system has no direct I/O (O_DIRECT), such as tmpfs.
+   * Whether to start even on a file system without direct I/O (O_DIRECT), such as tmpfs.
    * @defaultValue false
    */
   readonly allowBuffered?: boolean | undefined;

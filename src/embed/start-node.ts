@@ -12,8 +12,8 @@ import type { NodeSettings } from './servers.ts';
 export interface NodeOptions<Of extends MachineType = MachineType> extends Omit<NodeSettings, 'machine'> {
   /**
    * The state machine, which must be in a module of its own. Pass the machine as imported from that module, the
-   * module's file URL, or the output of `scriptorium build`. Or pass options such as `NAMED_LOGS`, with any of these as
-   * `module`.
+   * module's file URL, or the output of `scriptorium build`. You can also pass an options object such as `NAMED_LOGS`,
+   * whose field `module` is one of those three.
    * @defaultValue none, for a node that is only a scribe
    */
   readonly machine?:
@@ -23,9 +23,9 @@ export interface NodeOptions<Of extends MachineType = MachineType> extends Omit<
     | (Omit<MachineOptions, 'module' | 'settings'> & { readonly module: Of | BuiltMachine<Of> | URL });
   /**
    * The values that the state machine reads as `settings`, such as a price: a plain object of JSON values, at most 16
-   * KiB. They are stored in the log with the code, so they must hold no secret. Once all running nodes were started
-   * with other settings, the new settings are deployed like new code. `startNode` rejects with BAD_OPTION if the
-   * machine's schema refuses them.
+   * KiB. They are stored in the log with the code, so they must not contain secrets. To change them, restart all nodes
+   * with the new settings, which are then deployed like new code. `startNode` rejects with BAD_OPTION if the machine's
+   * schema refuses them.
    * @defaultValue `{}`
    */
   readonly settings?: SettingsOf<Of> | undefined;
@@ -38,9 +38,9 @@ export interface NodeOptions<Of extends MachineType = MachineType> extends Omit<
 
 /**
  * Starts a scribe and a worker in a thread of this process. The same call forms a cluster, joins it, restarts a node,
- * or replaces a lost disk. It resolves once the port listens, and does not wait for peers. `ready` waits for them, and
- * so does each call, until its deadline. A node without peers that is restarted with new code first deploys that code,
- * for up to 30 s.
+ * or replaces a lost disk. It resolves once the port listens, and does not wait for peers. `node.ready()` waits for the
+ * peers, and so does each command or query, until its deadline. If a node without peers is restarted with new code,
+ * `startNode` first waits up to 30 s for that code to be deployed.
  * @example
  *   const node = await startNode({ directory: 'data', address: '127.0.0.1:7100', machine });
  *   await node.commands.hold({ seat: 'A1', user: 'ada' });
@@ -50,7 +50,8 @@ export interface NodeOptions<Of extends MachineType = MachineType> extends Omit<
 export async function startNode<Of extends MachineType = MachineType>(
   options: NodeOptions<Of> & SettingsOption<NoInfer<Of>>,
 ): Promise<EmbeddedNode<Of>> {
-  // Bundlers cannot follow this import. So a node always runs from the installed files, which its threads need.
+  // This import is hidden from bundlers on purpose. A node must run from the package's installed files, because its
+  // threads load those files.
   const { launch } = await import(/* webpackIgnore: true */ installedFile('embed/launch.js').href);
   return await launch(options);
 }

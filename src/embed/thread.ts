@@ -1,6 +1,6 @@
 /**
- * The program of the node's thread, in which an embedded node runs its scribe and its worker, so that a busy
- * application delays neither. node-thread.ts starts this thread, and is the other end of `port`.
+ * The entry point of the node's thread. An embedded node runs its scribe and its worker in this thread, so that a busy
+ * application delays neither. node-thread.ts starts this thread, and holds the other end of `port`.
  */
 import { setEnvironmentData, workerData } from 'node:worker_threads';
 import { shown } from '../base/alarms/alarms.ts';
@@ -41,8 +41,9 @@ async function start(): Promise<Servers> {
 
 /**
  * Loads the state machine once in a temporary thread, so that `startNode` rejects if the machine refuses its settings.
- * The worker would notice too late, since it loads the machine only after finding its peers, and `startNode` does not
- * wait for that. The check is skipped if there are no settings and the code never mentions the word.
+ * The worker would find the problem too late: it loads the machine only after it has found its peers, and by then
+ * `startNode` may have resolved. The check is skipped if no settings are given and the word "settings" does not occur
+ * in the code.
  */
 async function checkSettings(machine: MachineOptions, bundle: Bundle): Promise<void> {
   if (bundle.settings === undefined && !/\bsettings\b/.test(bundle.text)) return;

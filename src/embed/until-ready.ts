@@ -1,6 +1,6 @@
 /**
- * Implements `node.ready()` without a deadline. There is no default deadline, because an application that gave up would
- * exit, and its peers may need its vote to become ready themselves.
+ * Implements `node.ready()` for a caller that gives no deadline. It then waits indefinitely. A default deadline would
+ * be harmful: an application that gave up would exit, and its peers may need its vote to become ready themselves.
  */
 import { isScriptoriumError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
@@ -8,7 +8,7 @@ import type { Logger } from '../base/log.ts';
 const FIRST_MILLIS = 10_000;
 const REPEAT_MILLIS = 60_000;
 
-/** Calls `ready` until it succeeds. Each time that its deadline passes, logs a warning with the reason. */
+/** Calls `ready` until it succeeds. Each time that a call times out, logs a warning with the reason. */
 export async function untilReady(
   ready: (deadlineMillis: number) => Promise<unknown>,
   signal: AbortSignal,
@@ -21,7 +21,7 @@ export async function untilReady(
     } catch (error) {
       const isLate = isScriptoriumError(error) && ['DEADLINE_BEFORE_SEND', 'NO_QUORUM'].includes(error.code);
       if (!isLate || signal.aborted) throw error;
-      log.warn({ why: error.message }, 'ready() still waits');
+      log.warn({ why: error.message }, 'ready() is still waiting');
     }
   }
 }

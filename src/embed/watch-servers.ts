@@ -14,7 +14,7 @@ import type { Servers } from './servers.ts';
 /** The polling interval for changes that raise no notification, such as a silent leader or an expired alarm. */
 const CHECK_MILLIS = 1000;
 
-/** Calls `report` with each new view, until the thread ends. */
+/** Calls `report` with the current view (leader, members and alarms) whenever it changes, until the thread ends. */
 export function watchServers(servers: Servers, report: (view: View) => void): void {
   let reported = EMPTY_VIEW;
   let isScheduled = false;

@@ -31,7 +31,7 @@ export async function writeBuiltMachine(options: BuildMachineOptions): Promise<B
   const source = pathOf(options.module);
   const out = pathOf(options.out);
   if (!/\.m?js$/.test(out)) refuse(`the name of ${out} must end in .js or .mjs`);
-  if (out === source) refuse(`${out} is the module that is to be built; choose another name`);
+  if (out === source) refuse(`${out} is the source module itself; choose another name`);
   const declarations = out.replace(/\.(m?)js$/, '.d.$1ts');
   if (existsSync(out) && !(await isBuiltModule(out))) refuseToReplace(out);
   if (existsSync(declarations) && !(await readFile(declarations, 'utf8')).startsWith(DECLARATIONS_FIRST_LINE))
@@ -40,7 +40,7 @@ export async function writeBuiltMachine(options: BuildMachineOptions): Promise<B
   const bundle = await bundleModule(pathToFileURL(source));
   // A build does not run the module. Check its text instead, so that a wrong file is noticed before it is deployed.
   if ((await runtimeOf(bundle)) === null && !DEFAULT_EXPORT.test(bundle.text))
-    throw new ScriptoriumError('BAD_OPTION', `${source} has no state machine; name the module that exports yours`);
+    throw new ScriptoriumError('BAD_OPTION', `${source} has no state machine; specify the module that exports yours`);
   await mkdir(dirname(out), { recursive: true });
   await replaceFile(declarations, printDeclarations(relative(dirname(out), source)));
   await replaceFile(out, printBuiltModule(bundle, basename(source)));

@@ -10,7 +10,7 @@ import type { Socket } from 'node:net';
 export interface ConnectionLimiterOptions<T> {
   /** Maximum number of simultaneous connections. */
   readonly capacity: number;
-  /** Whether to close connections whose peers have not identified themselves after 5 to 10 seconds; default false. */
+  /** If true, a connection that is still unauthenticated after 5 to 10 seconds is closed. Default: false. */
   readonly hasLoginTimeout?: boolean;
   /** Returns the host that a connection comes from. By default, all connections count as coming from one host. */
   sourceOf?(connection: T): string;
@@ -18,7 +18,7 @@ export interface ConnectionLimiterOptions<T> {
   evict(connection: T): void;
 }
 
-/** Interval between checks for the login timeout. A connection that is unauthenticated at two checks is closed. */
+/** Interval of the login timeout's checks. A connection that is unauthenticated at two checks in a row is closed. */
 const POLL_MILLIS = 5000;
 
 export class ConnectionLimiter<T> {
@@ -44,7 +44,7 @@ export class ConnectionLimiter<T> {
     return this.#admittedConnections.size;
   }
 
-  /** Registers a new connection. Returns false if admitted connections fill the port; the caller must then close it. */
+  /** Registers a new connection. Returns false if the port is full of admitted ones; the caller must then close it. */
   enter(connection: T): boolean {
     if (this.size >= this.#options.capacity) {
       const first = this.#nextToEvict();
@@ -118,7 +118,7 @@ export class ConnectionLimiter<T> {
   }
 }
 
-/** Limits the connections to a Node.js server. Pass each new socket to `enterSocket` at once. */
+/** Returns a limiter for a Node.js server. Pass each new socket to `enterSocket` as soon as it is accepted. */
 export const socketLimiter = (
   options: Pick<ConnectionLimiterOptions<Socket>, 'capacity' | 'hasLoginTimeout'>,
 ): ConnectionLimiter<Socket> =>

@@ -14,12 +14,15 @@ export const MIN_CONNECTIONS = 4;
 
 let reserve: number | null = null;
 
-/** Sets how many file descriptors incoming connections must leave free (null: default). Call before opening ports. */
+/**
+ * Sets how many file descriptors are reserved for files and outgoing links. Null restores the default. Call this before
+ * opening any port.
+ */
 export function reserveDescriptors(count: number | null): void {
   reserve = count;
 }
 
-/** Returns how many connections a port may have at a time: `wanted`, or fewer if file descriptors are short. */
+/** Returns how many connections a port may have at a time: `wanted`, or fewer if file descriptors are scarce. */
 export function descriptorBudget(port: 'links' | 'protocol' | 'admin', wanted: number): number {
   const limit = descriptorLimit();
   const free = limit - (reserve ?? Math.min(MAX_RESERVE, limit / 2));

@@ -26,8 +26,8 @@ export function fetchListener(answer: Answer): (incoming: IncomingMessage, outgo
     {
       // Do not replace the global `Request` and `Response`: this code may run inside a user's application.
       overrideGlobalObjects: false,
-      // With cleanup on, the library resets the connection if the body of a refused request takes more than half a
-      // second to arrive. The client would then lose the response.
+      // If this option is on and the handler answers without reading the request's body, the library resets the
+      // connection when the body takes more than half a second to arrive. The client would then lose the response.
       autoCleanupIncoming: false,
       // A request in HTTP/1.0 need not name a host.
       hostname: 'localhost',

@@ -1,14 +1,14 @@
 /**
  * Inspects the first bytes of an incoming connection, so that a port can choose who serves the connection before any
- * handshake starts. The bytes show whether the caller uses TLS, whether it wants the worker or the scribe of a shared
+ * handshake starts. The bytes show whether the dialler uses TLS, whether it wants the worker or the scribe of a shared
  * port, and whether it wants a native link (one that the C++ addon reads and writes).
  */
 import type { Socket } from 'node:net';
 import { setStallAwareTimeout, systemClock } from '../base/clock.ts';
 
 /**
- * Names that a dialler can offer in the ALPN extension of its TLS handshake, at most one at a time. No server selects
- * them. They are only hints that ask for a native link, or for the worker of a shared port.
+ * Protocol names that a dialler can offer in the ALPN extension of its TLS handshake, to ask for a native link or for
+ * the worker of a shared port. A dialler offers at most one. They are only hints: no server selects them in its reply.
  */
 export const NATIVE_PROTOCOL = 'scriptorium-native';
 export const WORKER_PROTOCOL = 'scriptorium-worker';
@@ -34,7 +34,7 @@ function offers(first: Buffer, name: string): boolean | undefined {
 
 export const isNativeHello = (first: Buffer): boolean | undefined => offers(first, NATIVE_PROTOCOL);
 
-/** Whether the caller wants the worker of a shared port. Returns undefined if more bytes are needed. */
+/** Whether the dialler wants the worker of a shared port. Returns undefined if more bytes are needed. */
 export function asksForWorker(first: Buffer): boolean | undefined {
   if (isTls(first)) return offers(first, WORKER_PROTOCOL);
   const text = first.toString('latin1', 0, MAX_PEEK_BYTES).toLowerCase();

@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer, type ListenOptions, type Server } from 'node:net';
 
-/** Above every port that `fetch` and browsers refuse to use: https://fetch.spec.whatwg.org/#port-blocking */
+/** The lowest port to use. `fetch` and browsers block some lower ports: https://fetch.spec.whatwg.org/#port-blocking */
 const LOWEST = 10_100;
 const EPHEMERAL = '/proc/sys/net/ipv4/ip_local_port_range';
 
@@ -29,9 +29,9 @@ async function isFree(port: number): Promise<boolean> {
 const blockAt = (first: number): number[] => Array.from({ length: BLOCK_PORTS }, (_, offset) => first + offset);
 
 /**
- * Reserves 100 adjacent free ports until this process exits, and returns the first. A port also looks free while its
- * server is down, so a lock keeps other processes off the block. The lock is a Unix socket in the abstract namespace,
- * which the kernel removes when the process exits.
+ * Reserves a block of 100 adjacent free ports until this process exits, and returns the first port. A port looks free
+ * while its server is down, so a lock is needed to keep other processes from taking the block. The lock is a Unix
+ * socket in the abstract namespace, which the kernel removes when the process exits.
  */
 export async function reservePortBlock(): Promise<number> {
   const end = Number(readFileSync(EPHEMERAL, 'utf8').split(/\s+/)[0]);
@@ -44,7 +44,7 @@ export async function reservePortBlock(): Promise<number> {
     if ((await Promise.all(blockAt(first).map(isFree))).every(Boolean)) return first;
     lock.close();
   }
-  throw new Error(`no ${BLOCK_PORTS} adjacent ports are free between ${LOWEST} and ${end}, where ${EPHEMERAL} begins`);
+  throw new Error(`no ${BLOCK_PORTS} adjacent ports are free between ${LOWEST} and ${end} (see ${EPHEMERAL})`);
 }
 
 const unused: number[] = [];

@@ -11,7 +11,10 @@ export const WAIT_MILLIS = 60_000;
 /** Polling is needed, because Node has no event for a new network address or host name. */
 const RETRY_MILLIS = 250;
 
-/** Returns the error if this machine does not have `address` now. Returns null on success and on any other error. */
+/**
+ * Tries to listen on the host of `address`. Returns the error if this machine does not have that address yet. Returns
+ * null if listening succeeds, or fails for any other reason.
+ */
 async function whyUnavailable(address: string): Promise<Error | null> {
   const server = createServer();
   try {

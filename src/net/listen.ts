@@ -1,4 +1,4 @@
-/** Starts a TCP server listening, with clear errors, and refuses to expose a server that has no certificates. */
+/** Makes a TCP server listen, with clear errors. Also checks that a server without certificates is not exposed. */
 import type { AddressInfo, Server } from 'node:net';
 import { type ErrorCode, ScriptoriumError } from '../base/errors.ts';
 import { addressOf, isLoopback } from './address.ts';
@@ -12,9 +12,9 @@ import type { Security } from './security.ts';
 export function checkHost(host: string, what: string, { credentials, insecure }: Security): void {
   if (credentials !== null || insecure || isLoopback(host)) return;
   const remedy =
-    'make them with `scriptorium certificate` and give their directory as `tls`, ' +
-    'or let everybody in with the option `insecure` (on the command line: --tls, --insecure)';
-  throw new ScriptoriumError('BAD_OPTION', `${what} listens on ${host} only with certificates: ${remedy}`);
+    'create them with `scriptorium certificate` and pass their directory as `tls`, ' +
+    'or allow anyone to connect with the option `insecure` (on the command line: --tls, --insecure)';
+  throw new ScriptoriumError('BAD_OPTION', `${what} can listen on ${host} only with certificates: ${remedy}`);
 }
 
 function codeOf({ code, syscall }: NodeJS.ErrnoException): ErrorCode {
@@ -28,7 +28,7 @@ function codeOf({ code, syscall }: NodeJS.ErrnoException): ErrorCode {
  */
 export function listen(server: Server, host: string, port: number): Promise<number> {
   return new Promise((resolve, reject) => {
-    // Handle errors as long as the server runs: an unhandled one would end the process (S28).
+    // Keep this handler for as long as the server runs, because an unhandled error would crash the process (S28).
     server.on('error', (cause: NodeJS.ErrnoException) => {
       const code = codeOf(cause);
       const why = code === 'PORT_IN_USE' ? 'another process uses it' : cause.message;
@@ -40,7 +40,7 @@ export function listen(server: Server, host: string, port: number): Promise<numb
       if (isLoopback(host) || !isLoopback(bound.address)) return resolve(bound.port);
       // The host name resolved to a loopback address, so other machines could not reach the server.
       server.close();
-      const why = `${host} is ${bound.address} on this machine (see /etc/hosts), which other machines cannot reach`;
+      const why = `${host} resolves to ${bound.address} here (see /etc/hosts), which other machines cannot reach`;
       reject(new ScriptoriumError('BAD_OPTION', `${why}; listen on 0.0.0.0:${port}, and advertise ${host}:${port}`));
     });
   });

@@ -3,8 +3,9 @@
  *
  * Node calls the system's resolver on its thread pool, at most two calls at a time, and cannot cancel a call. Two
  * hanging look-ups would therefore block all reconnections. So each name has at most one system look-up in progress.
- * If that takes more than 100 ms, we also query /etc/hosts and DNS directly, which needs no thread. After another
- * 100 ms we use the last known address. An outdated address does no harm, because the handshake checks who answers.
+ * If that look-up takes more than 100 ms, we also query /etc/hosts and DNS directly, which needs no thread. After
+ * another 100 ms we use the last known address. An outdated address does no harm, because the link's handshake verifies
+ * the identity of the server that answers.
  */
 import { type LookupAddress, promises } from 'node:dns';
 import { readFileSync } from 'node:fs';
@@ -122,7 +123,10 @@ export const listedIn = (hosts: string, host: string): readonly string[] =>
     isIP(address) !== 0 && names.includes(host.toLowerCase()) ? [address] : [],
   );
 
-/** Returns the names to query for `host`, in order, by the `search` and `ndots` settings in the text of resolv.conf. */
+/**
+ * Returns the names to query for `host`, in order. `settings` is the text of resolv.conf, whose `search` and `ndots`
+ * entries determine the names and their order.
+ */
 export function fullNames(settings: string, host: string): readonly string[] {
   if (host.endsWith('.')) return [host];
   const lines = linesOf(settings);

@@ -1,9 +1,10 @@
 /**
- * Opens a TCP port with a limit on connections, and with mutual TLS if the server has credentials. The links of scribes
- * and workers use it, and so do the ports on which workers serve other protocols.
+ * Opens a TCP port with a limit on connections, and with mutual TLS if the server has credentials. Scribes and workers
+ * accept their links on such ports, and workers also serve other protocols on them.
  *
  * A new connection counts as unauthenticated until the port's owner calls `admit`. When the port is full, new
- * connections evict unauthenticated ones (connection-limiter.ts), so idle strangers cannot lock real callers out.
+ * connections evict unauthenticated ones (connection-limiter.ts), so that idle connections from unknown callers cannot
+ * lock out legitimate callers.
  */
 
 import { createServer, type Socket } from 'node:net';
@@ -51,7 +52,7 @@ export interface PortOptions {
   readonly admitsScribes?: boolean;
   /**
    * Maximum number of connections. At the limit, a new connection evicts one that was not admitted yet (see
-   * `Port.admit`). With TLS there are four more places, which are reserved for callers with an admin's certificate.
+   * `Port.admit`). With TLS, four more connections are allowed for callers that have an admin's certificate.
    */
   readonly capacity: number;
   /** Whether to close connections that have not been admitted (see `Port.admit`) after 5 to 10 seconds. */
@@ -59,11 +60,15 @@ export interface PortOptions {
   /** Called for each connection. `name` is the identity in the caller's certificate, or null if it has none. */
   connected(socket: Socket, name: CertifiedName | null): void;
   /**
-   * Called instead of `connected` if the caller asks for a native link, whose TLS the C++ addon does. Needs `refusal`.
+   * Called instead of `connected` if the caller requests a native link, for which the C++ addon handles TLS. Requires
+   * the option `refusal`.
    * @internal
    */
   connectedNatively?(socket: NativeTlsSocket, name: CertifiedName | null): void;
-  /** Called for a connection for which the port has no room, which is then not closed. Ignored with TLS. */
+  /**
+   * Called for a new connection when the port is full. The connection is left open for this function to close. With
+   * TLS, this function is never called.
+   */
   full?(socket: Socket): void;
   /**
    * Called when a TLS handshake has failed, or the caller's certificate was refused after the handshake.
@@ -71,13 +76,13 @@ export interface PortOptions {
    */
   refused?(remote: string, error: ScriptoriumError): void;
   /**
-   * Returns the text to send to a caller whose certificate is refused, or that does not use TLS. The caller can then
-   * tell a refusal from a server that is down. Anything that such a caller sends is discarded.
+   * Returns the text to send to a caller that does not use TLS or whose certificate is refused. The text lets the
+   * caller distinguish a refusal from a server that is down. Anything that such a caller sends is discarded.
    * @defaultValue none: the connection is closed without a reply
    */
   refusal?(reason: string): string;
   /**
-   * Receives the reasons for refused connections, unless `refused` is given.
+   * Logs why a connection was refused, unless the option `refused` is given.
    * @defaultValue none: nothing is logged
    */
   readonly log?: Logger;
@@ -110,9 +115,7 @@ const HANDSHAKE_MILLIS = 5000;
  */
 const MAX_HANDSHAKES = 128;
 const HANDSHAKE_TIMEOUT = 'ERR_TLS_HANDSHAKE_TIMEOUT';
-/**
- * Error codes that mean that the caller left during the handshake, as a port scanner does. No certificate is at fault.
- */
+/** Error codes of a handshake that the caller abandoned, as a port scanner does. No certificate is at fault. */
 const LEFT: readonly (string | undefined)[] = ['ECONNRESET', HANDSHAKE_TIMEOUT];
 
 /**
@@ -167,11 +170,11 @@ async function acceptAt(
 }
 
 function reportFull({ capacity, alarms }: PortOptions, { localPort }: Socket): void {
-  const what = `all ${capacity} places of its port ${localPort} are taken`;
+  const what = `port ${localPort} has reached its limit of ${capacity} connections`;
   alarms?.raise(FULL_PORT, what, { key: what, forMillis: RECURRING_MILLIS });
 }
 
-/** The TLS side of a port. It makes the handshake on each TCP connection, and checks the caller's certificate. */
+/** The TLS side of a port. It performs the handshake on each TCP connection, and checks the caller's certificate. */
 class SecurePort {
   readonly #credentials: Credentials;
   readonly #options: PortOptions;
@@ -179,11 +182,11 @@ class SecurePort {
   readonly #handshakes = socketLimiter({ capacity: MAX_HANDSHAKES });
   /** The underlying TCP socket of each connection, by remote address and port. The limiters count these sockets. */
   readonly #below = new Map<string, Socket>();
-  /** Connections without TLS, which are accepted only while certificates are optional. */
+  /** Connections without TLS. They are accepted only while the cluster is changing over to certificates. */
   readonly #plain = new Set<Socket>();
   /** The TCP sockets of callers that have shown an admin's certificate. */
   readonly #admins = new WeakSet<Socket>();
-  /** Whether only the places for admins are left. */
+  /** Returns true if the port has room only for callers with an admin's certificate. */
   readonly #isFull: () => boolean;
   readonly close: () => void;
 
@@ -223,8 +226,7 @@ class SecurePort {
       if (isNative) this.#shakeHandsNatively(socket);
       else if (isTls(first)) this.#shakeHands(socket);
       else if (this.#credentials.isOptional) this.#acceptPlain(socket);
-      else
-        this.#turnAway(socket, badCertificate('the caller connected without TLS, and the server wants a certificate'));
+      else this.#turnAway(socket, badCertificate('the caller connected without TLS, but a certificate is required'));
     });
   }
 
@@ -267,7 +269,7 @@ class SecurePort {
     });
     server.on('tlsClientError', (error, socket) => {
       this.#handshakeFailed(remoteOf(socket), error);
-      socket.destroy(); // Node leaves it open after a timeout
+      socket.destroy(); // Node.js leaves the socket open after a handshake timeout.
     });
     server.on('secureConnection', (socket) => {
       socket.allowHalfOpen = true; // As without TLS, a caller that has finished sending still gets its replies.
@@ -292,8 +294,8 @@ class SecurePort {
     socket.on('error', ignore);
     const below = this.below(socket);
     if (below !== undefined) this.#handshakes.leave(below);
-    // `authorized` is not enough: a resumed TLS session has it set even if the original session had no certificate.
-    // Fetch the certificate only once, because Node includes its issuers only in the first result.
+    // Check for a certificate as well as `authorized`, which is true for a resumed TLS session even if the original
+    // session had no certificate. Fetch the certificate only once, because only the first result includes its issuers.
     const certificate = socket.getPeerX509Certificate();
     const isUnauthenticated = isOpen && (!socket.authorized || certificate === undefined);
     let name: CertifiedName | null = null;
@@ -305,7 +307,7 @@ class SecurePort {
       if (!isUnauthenticated) name = this.#credentials.identify(socket, 'accepted', certificate);
       if (name?.role === 'scribe' && !admitsScribes) {
         if (!isOpen)
-          throw new ScriptoriumError('FORBIDDEN', `the certificate of scribe ${name.id} is not for this port`);
+          throw new ScriptoriumError('FORBIDDEN', `this port does not accept the certificate of scribe ${name.id}`);
         name = null;
       }
     } catch (error) {

@@ -3,8 +3,8 @@
  *
  * During a stall (such as a long garbage collection, or SIGSTOP), a client may time out, disconnect, and send newer
  * requests to another server. Executing its old requests afterwards could overwrite the newer ones. The kernel delivers
- * the old bytes first, and only then the end of the connection. So after a stall we hold input back until all of it is
- * read, and drop it if the connection turns out to have ended.
+ * the old bytes first, and only then reports that the connection has ended. So after a stall, input is withheld until
+ * the socket has nothing more to read. If the connection has ended by then, the input is dropped.
  */
 import type { Socket } from 'node:net';
 import { idleClock, systemClock } from '../base/clock.ts';
@@ -13,8 +13,8 @@ const TICK_MILLIS = 100;
 /** A gap of this length between two ticks counts as a stall. */
 const STALL_MILLIS = 500;
 /**
- * After a stall, the process has caught up once this many turns of the event loop pass without a request. Many turns
- * are needed, because each turn accepts only one of the waiting connections.
+ * After a stall, the process has caught up once this many turns of the event loop pass without a request. The number is
+ * high because new connections may have queued up during the stall, and Node.js accepts only one of them per turn.
  */
 const QUIET_TURNS = 64;
 /** Catching up ends after this time at the latest, because a busy server never has enough quiet turns. */
@@ -48,7 +48,7 @@ function tick(): void {
   idleClock.setTimer(TICK_MILLIS, tick);
 }
 
-/** Starts to detect stalls. Call it before opening a port that uses `readRequests`, to cover the first client too. */
+/** Starts to detect stalls. Call it before opening a port that uses `readRequests`, or an early stall may be missed. */
 export function watchForStalls(): void {
   if (ranAt !== null) return;
   ranAt = idleClock.now();
@@ -87,7 +87,7 @@ export function readRequests(socket: Socket, early: readonly Buffer[], { receive
     const before = withheldBytes;
     const check = (): void =>
       withheldBytes === before || withheldBytes >= MAX_WITHHELD_BYTES ? release() : releaseWhenAllIsRead();
-    // Wait two turns of the event loop, because the first may be the current turn, which will read nothing more.
+    // Wait two turns of the event loop. The first callback may still run in the current turn, before any further read.
     systemClock.soon(() => systemClock.soon(check));
   };
   const take = (bytes: Buffer): void => {

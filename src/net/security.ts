@@ -10,10 +10,11 @@ export interface Security {
   readonly credentials: Credentials | null;
   /** Whether other machines may connect even though there are no credentials. */
   readonly insecure: boolean;
-  /** True in a scribe or a worker. Its outgoing connections are exempt from other servers' limits on clients. */
+  /** True in a scribe or a worker. Its connections to other servers do not count towards their limits for clients. */
   readonly isServer?: boolean;
   /**
-   * True for an application's long-lived client or change feed, which must not use the links reserved for operators.
+   * True for an application's long-lived client or change feed. Servers reserve some of their incoming links for
+   * operators, and such a caller must not use those links.
    * @internal
    */
   readonly isApplication?: boolean;
@@ -22,7 +23,7 @@ export interface Security {
 /** No TLS, so only loopback addresses are allowed. */
 export const LOOPBACK_ONLY: Security = { credentials: null, insecure: false };
 
-/** What it takes to reach the servers of a cluster. */
+/** What a caller needs to connect to the servers of a cluster. */
 export interface Access {
   /** Servers of any other cluster are refused. */
   readonly clusterId: string;
@@ -48,8 +49,8 @@ export interface OpenedSecurity {
 }
 
 /**
- * Loads the credentials in a directory, or passes on credentials that are already loaded. `release` closes them only if
- * this call loaded them. Rejects with BAD_CERTIFICATE if the files cannot be used.
+ * Loads the credentials from the directory `tls`, or returns `tls` itself if it is already loaded. `release` closes the
+ * credentials only if this call loaded them. Rejects with BAD_CERTIFICATE if the files cannot be used.
  */
 export async function openSecurity(
   tls: TlsOption = LOOPBACK_ONLY,

@@ -1,7 +1,7 @@
 /**
  * Lets the scribe and the worker of a node share one port (decision 0112). The first bytes of a connection say which of
- * the two the caller wants (first-bytes.ts), and the socket is passed to that server. Nothing is authenticated here:
- * the chosen server makes the handshake, with its own certificate and its own limits.
+ * the two the dialler wants (first-bytes.ts), and the socket is passed to that server. Nothing is authenticated here:
+ * the chosen server performs the handshake, with its own certificate and its own limits.
  */
 import { createServer, type Socket } from 'node:net';
 import { ScriptoriumError } from '../base/errors.ts';
@@ -10,7 +10,7 @@ import { enterSocket, socketLimiter } from './connection-limiter.ts';
 import { asksForWorker, peek } from './first-bytes.ts';
 import { listen } from './listen.ts';
 
-/** The most connections that have not yet sent enough bytes to show which server they want. */
+/** The maximum number of connections that have not yet sent enough bytes to show which server they want. */
 const MAX_UNDECIDED = 128;
 
 export interface SharedPort {
@@ -21,7 +21,7 @@ export interface SharedPort {
   close(): Promise<void>;
 }
 
-/** One server's side of a shared port. While no server is attached, its connections are closed, and callers retry. */
+/** The scribe's or the worker's side of a shared port. While no server is attached, new connections are closed. */
 export class PortShare {
   readonly role: 'scribe' | 'worker';
   readonly #address: string;

@@ -1,6 +1,6 @@
 /**
- * A marker file in the directory of a scribe whose damaged log was cut off by a repair. That scribe may have forgotten
- * entries that it acknowledged or votes that it cast, so it must never vote again (R26).
+ * Writes and checks the marker file which says that a repair has cut off the damaged end of a scribe's log. That scribe
+ * may have forgotten entries that it acknowledged or votes that it cast, so it must never vote again (R26).
  */
 import { existsSync } from 'node:fs';
 import { rm, writeFile } from 'node:fs/promises';
@@ -33,14 +33,14 @@ export async function withCutMark<T>(directory: string, cut: () => Promise<T>): 
 }
 
 /**
- * Throws CORRUPT if the directory is marked. This applies even to a scribe that appears to be the only member, because
- * the cut may have removed the entry that added other members.
+ * Throws CORRUPT if the directory has the marker. Even a scribe that appears to be the cluster's only member is
+ * refused, because the cut may have removed the entry that added other members.
  */
 export function assertUncut(directory: string): void {
   if (!wasCut(directory)) return;
   throw new ScriptoriumError(
     'CORRUPT',
-    `the log in ${directory} was cut, so this scribe may have forgotten what it has acknowledged; ` +
-      `replace it, or if the others are no quorum, run \`scriptorium unsafe-recover --from ${directory}\``,
+    `the log in ${directory} was cut, so this scribe may have lost entries that it acknowledged; replace the scribe, ` +
+      `or, if the other scribes cannot form a quorum, run \`scriptorium unsafe-recover --from ${directory}\``,
   );
 }

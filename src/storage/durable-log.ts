@@ -9,7 +9,8 @@
  * - sublog.ts changes one log, and log-reader.ts reads it. They share the state in log-state.ts.
  * - tick-commit.ts batches the appends to all logs, and resolves their promises when they are durable.
  * - log-snapshots.ts stores the snapshot of a log in a second, hidden log.
- * - read-only-log.ts reads a directory that another process writes. journal-tools.ts inspects and repairs one.
+ * - read-only-log.ts reads a directory while another process writes to it.
+ * - journal-tools.ts inspects and repairs a directory.
  */
 import { mkdir, realpath } from 'node:fs/promises';
 import { dirname } from 'node:path';
@@ -33,7 +34,7 @@ import { SnapshotHeadroom } from './snapshot-headroom.ts';
 import { discardUnfinished, LogCountLimit, Sublog } from './sublog.ts';
 import { TickCommit } from './tick-commit.ts';
 
-/** What a `DurableLog` has written since it was opened, and what its disk can do. */
+/** Statistics on what a `DurableLog` has written since it was opened, and on the capabilities of its disk. */
 export interface DurableLogStats extends JournalStats {
   /** Bytes of entries that are appended but not durable yet. */
   readonly pendingBytes: number;
@@ -96,7 +97,7 @@ export class DurableLog extends Sublog {
       ...rest,
       identity: { scribeId: DURABLE_LOG_OWNER },
       isExtended: true,
-      // Twice the user's limit leaves room for headers, which the journal also counts as bytes waiting for the disk.
+      // The user's limit counts only entries, but the journal's limit also counts headers. Double it to leave room.
       maxPendingBytes: maxPendingBytes * 2,
       onDamage: (range) => rest.onDamage?.(asUserSees(range)),
       onDurable: (writeSequence) => commit.durable(writeSequence),
@@ -127,8 +128,8 @@ export class DurableLog extends Sublog {
   }
 
   /**
-   * Returns the log with this number, from 0 to 2^52 - 1. The first append creates the log. An emptied log still counts
-   * towards the limit of 65,536, so reuse emptied logs. A log with a snapshot counts twice.
+   * Returns the log with this number, from 0 to 2^52 - 1. The first append creates the log. A directory can have 65,536
+   * logs, and a log with a snapshot counts as two. A log still counts after it is emptied, so reuse emptied logs.
    * @example await log.sublog(7).append(Buffer.from('order 1'));
    * @throws BAD_OPTION.
    */

@@ -5,7 +5,7 @@ const MEANINGS: Readonly<Record<string, readonly [ErrorCode, string]>> = {
   ENOENT: ['BAD_OPTION', 'its parent directory does not exist'],
   ENOTDIR: ['BAD_OPTION', 'a part of the path is not a directory'],
   EISDIR: ['BAD_OPTION', 'it is a directory'],
-  EEXIST: ['NOT_EMPTY', 'it exists already, and is never overwritten'],
+  EEXIST: ['NOT_EMPTY', 'it already exists, and will not be overwritten'],
   EACCES: ['READ_ONLY', 'permission denied'],
   EPERM: ['READ_ONLY', 'permission denied'],
   EROFS: ['READ_ONLY', 'the file system is read-only'],

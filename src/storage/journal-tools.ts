@@ -1,6 +1,6 @@
 /**
- * Offline tools: inspects and repairs the journal of a stopped process, and measures the speed of a disk. A repair
- * removes log data only if the caller explicitly passes a cut.
+ * Offline tools that inspect and repair the journal of a stopped process, and measure the speed of a disk. A repair
+ * removes log data only if the caller explicitly passes a "cut": the position at which to cut off the journal.
  */
 
 import { addon, type NativeDiskProbe, type NativeInspection } from '../base/addon/addon.ts';
@@ -26,7 +26,7 @@ export interface InspectReport {
   readonly identity: JournalIdentity | null;
   /** Segment files with a readable header, sorted by segment number. */
   readonly segments: readonly InspectedSegment[];
-  /** What each log holds, by number. The list is empty if the directory cannot be opened. */
+  /** What each log holds, sorted by log number. The list is empty if the directory cannot be opened. */
   readonly logs: readonly InspectedLog[];
   /** The newest valid blocks on disk, oldest first, at most `maxBlocks`. One block holds one group commit. */
   readonly blocks: readonly InspectedBlock[];
@@ -42,7 +42,7 @@ export interface InspectReport {
 
 /**
  * Inspects the directory of a closed `DurableLog` or a stopped scribe, and lists its newest `maxBlocks` blocks. Writes
- * nothing and takes no lock, so in an open directory, a write in progress looks like damage.
+ * nothing and takes no lock. If a process is using the directory, a write in progress may look like damage.
  * @example const { verdict, failure } = await inspectDirectory('./orders');
  * @throws BAD_OPTION. If the directory cannot be opened, the reason is in the report's `failure` and is not thrown.
  */
@@ -52,7 +52,10 @@ export function inspectDirectory(directory: string, maxBlocks = 100): Promise<In
 
 const NO_ENTRY = { index: 0, term: 0 };
 
-/** Lists the user's logs. A hidden log, which stores a snapshot (log-snapshots.ts), appears only as `snapshotBytes`. */
+/**
+ * Lists the user's logs. The snapshot of each log is stored in a hidden log (log-snapshots.ts). Hidden logs are not
+ * listed; their snapshot's size appears as `snapshotBytes` of the user's log.
+ */
 function toLogs(logs: NativeInspection['logs']): InspectedLog[] {
   const byNumber = new Map(logs.map((log) => [log.sublog, log]));
   return visibleLogs([...byNumber.keys()]).map((sublog) => {
@@ -66,8 +69,8 @@ function toLogs(logs: NativeInspection['logs']): InspectedLog[] {
 /** Rewrites a cut so that losses in hidden logs appear as losses in the snapshots of the user's logs. */
 function toCut({ keeps, loses, ...place }: Cut): Cut {
   const visible = (sublogs: readonly number[]): number[] => sublogs.filter((sublog) => !isHidden(sublog));
-  // The value of a hidden log marks its snapshot as complete. Losing that value loses the snapshot, even if no piece is
-  // lost.
+  // A hidden log marks its snapshot as complete with its metadata value (see `setValue`). If the cut loses that value,
+  // the snapshot is lost, even if all its pieces survive.
   const unswitched = loses.values
     .filter((sublog) => isHidden(sublog) && !loses.batches.some((range) => range.sublog === sublog))
     .map((sublog) => ({ sublog, from: 0, to: 0 }));
@@ -111,9 +114,9 @@ export function planRepair(directory: string): Promise<RepairPlan> {
 }
 
 /**
- * Restores damaged segment headers. If `cut` is not null, also removes the log data after it, which may include
- * acknowledged entries: see `loses` in the plan first. The removed data is kept in files named
- * `….log.corrupt`.
+ * Restores damaged segment headers. If `cut` is not null, also removes the log data after the cut. That data may
+ * include acknowledged entries, so first check `cut.loses` in the result of `planRepair`. The removed data is kept in
+ * files named `….log.corrupt`.
  * @example const { setAside } = await repairDirectory('./orders', (await planRepair('./orders')).cut);
  * @throws BAD_OPTION, NOT_FORMATTED, LOCKED, READ_ONLY, IO_ERROR; WRONG_IDENTITY for a cut in the directory of a
  * scribe.
@@ -124,7 +127,7 @@ export async function repairDirectory(directory: string, cut: CutPlace | null): 
   throw new ScriptoriumError(
     'WRONG_IDENTITY',
     `${directory} belongs to scribe ${owner}, which must not vote after losing entries; nothing was cut. ` +
-      'Give the scribe an empty directory, or if this is the only copy, use `scriptorium repair`',
+      'Restart the scribe with an empty directory. If this is the only copy of the log, run `scriptorium repair`',
   );
 }
 

@@ -22,8 +22,8 @@ export interface FormatOptions {
   /** Size of a segment file in bytes: a multiple of 64 KiB from 16 MiB to 1 GiB. Default 64 MiB. */
   readonly segmentBytes?: number;
   /**
-   * Makes the first segment smaller than 1 MiB, at the cost of less reserved space for votes when the disk is full.
-   * Default false.
+   * Makes the first segment smaller than 1 MiB. The drawback is that less space is reserved for votes, which a scribe
+   * must be able to write even when the disk is full. Default false.
    */
   readonly startsSmall?: boolean;
   /** Allow file systems without direct I/O (O_DIRECT), such as tmpfs. If false (default), they cause NO_DIRECT_IO. */
@@ -42,7 +42,7 @@ export interface WriteOptions {
    */
   readonly maxBlockBytes?: number;
   /**
-   * How blocks are made durable. `auto` picks a mode that works. A chosen mode that fails causes BAD_OPTION.
+   * How blocks are made durable. `auto` picks a mode that works. Any other mode causes BAD_OPTION if it does not work.
    * @defaultValue `auto`
    */
   readonly writeMode?: 'auto' | 'io_uring' | 'dsync' | 'fdatasync';
@@ -84,24 +84,24 @@ export interface DurableLogOptions extends WriteOptions {
   /** The directory of the log. */
   readonly directory: string;
   /**
-   * Create the log, and any missing parents, if the directory is absent or empty, instead of rejecting with
-   * NOT_FORMATTED.
+   * If the directory is absent or empty, create the log and any missing parent directories. Without this option, `open`
+   * rejects with NOT_FORMATTED in that case.
    * @defaultValue false
    */
   readonly create?: boolean;
   /**
-   * Bytes of a new segment file: a multiple of 64 KiB from 16 MiB to 1 GiB. The first few are smaller.
+   * Size of a new segment file: a multiple of 64 KiB from 16 MiB to 1 GiB. A log's first few segments are smaller.
    * @defaultValue the size that was used last; 64 MiB in a new log
    */
   readonly segmentBytes?: number;
   /**
-   * Maximum number of old segment files that are kept for reuse: 0 to 64. A new file must first be filled with zeros,
-   * which reuse avoids. So keep as many files as one truncation typically frees.
+   * Maximum number of old segment files that are kept for reuse: 0 to 64. Reuse is faster, because a new file must
+   * first be filled with zeros. A good value is the number of files that one truncation typically frees.
    * @defaultValue 6 files
    */
   readonly freeSegments?: number;
   /**
-   * Maximum bytes that wait for the disk: 4 to 512 MiB. Further appends reject with OVERLOADED.
+   * Maximum bytes that are appended but not yet durable: 4 to 512 MiB. Further appends reject with OVERLOADED.
    * @defaultValue 64 MiB
    */
   readonly maxPendingBytes?: number;
@@ -132,7 +132,7 @@ export interface JournalOptions extends Omit<DurableLogOptions, 'create' | 'maxP
   readonly identity?: Partial<JournalIdentity>;
   /** Upgrades the directory to the on-disk format that `Journal.apply` needs. Default false. */
   readonly isExtended?: boolean;
-  /** Maximum bytes that wait for the disk. Further appends throw OVERLOADED. Default 64 MiB, from 8 MiB to 1 GiB. */
+  /** Maximum appended bytes that are not yet durable: 8 MiB to 1 GiB, default 64 MiB. Beyond it, OVERLOADED. */
   readonly maxPendingBytes?: number;
   /** Called when all records up to `writeSequence` are durable. The newest disk write took `micros` microseconds. */
   readonly onDurable: (writeSequence: number, micros: number) => void;

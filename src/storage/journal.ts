@@ -1,10 +1,11 @@
 /**
- * The TypeScript face of the native journal (native/journal), which stores all logs of one directory durably. Scribes
+ * The TypeScript interface to the C++ journal (native/journal), which stores all logs of one directory durably. Scribes
  * and `DurableLog` use it.
  *
- * Every method that writes returns at once with a write sequence number. The write is durable only when `onDurable`
- * reports that number or a higher one, so it must not be acknowledged earlier. The writes of one event loop tick go to
- * the disk together. After a write or fsync error, the state of the disk is unknown, so every later write throws (R30).
+ * Every method that writes returns a write sequence number immediately. The write is durable only when `onDurable`
+ * reports that number or a higher one, so the write must not be acknowledged before then. The writes of one event loop
+ * tick go to the disk together. After a write or fsync error, the state of the disk is unknown, so every later write
+ * throws (R30).
  */
 import {
   addon,
@@ -53,7 +54,10 @@ export class Journal {
     this.report = report;
   }
 
-  /** Rejects with NOT_EMPTY if the directory has files, except those of an interrupted `format`. */
+  /**
+   * Creates a new journal. Rejects with NOT_EMPTY if the directory has files other than those that an interrupted
+   * `format` left behind.
+   */
   static format(options: FormatOptions): Promise<void> {
     const { identity, genesis = [], ...rest } = options;
     return translateErrorsAsync(() => addon().format({ ...rest, ...identity, genesis }));
@@ -114,9 +118,9 @@ export class Journal {
   }
 
   /**
-   * Appends the encoded batches in the first `length` bytes of `batches`, after writing their checksums there. Returns
-   * the write sequence number of the last batch. Throws BAD_OPTION, BAD_BATCH, OVERLOADED, NO_SPACE, JOURNAL_FAILED or
-   * CLOSED. After OVERLOADED or NO_SPACE, no batch was appended.
+   * Fills in the checksums of the encoded batches in the first `length` bytes of `batches`, and appends those batches.
+   * Returns the write sequence number of the last batch. Throws BAD_OPTION, BAD_BATCH, OVERLOADED, NO_SPACE,
+   * JOURNAL_FAILED or CLOSED. After OVERLOADED or NO_SPACE, no batch was appended.
    */
   finishAndAppend(batches: Uint8Array, length = batches.length): number {
     return this.#written(translateErrors(() => this.#native.finishAndAppend(batches, length)));
@@ -124,10 +128,10 @@ export class Journal {
 
   /**
    * Starts the fast path: a native thread stores and answers the leader's appends from `link`, without JavaScript. The
-   * grant lasts for `validMillis`, and only while the appends leave `headroomBytes` free. Returns false if the thread
-   * cannot take over the link now. Throws RESOURCE_EXHAUSTED if the thread cannot start.
+   * grant ends after `validMillis`, or when an append would leave less than `headroomBytes` free. Returns false if the
+   * thread cannot take over the link now. Throws RESOURCE_EXHAUSTED if the thread cannot start.
    *
-   * Until `revokeFastPath`, the caller must not change the cluster's log, and `onDurable` may not be called for the
+   * Until `revokeFastPath`, the caller must not change the cluster's log, and must not expect `onDurable` calls for the
    * thread's records. When the thread cannot continue, it calls `onHandedBack`, and the caller must revoke the grant.
    */
   grantFastPath(
@@ -159,14 +163,15 @@ export class Journal {
   }
 
   /**
-   * True if `batches` more batches with `bytes` bytes in total can be appended, even if the disk fills up. If `batches`
-   * is 0: true if terms, votes and truncations, which use a small reserved space, can still be saved.
+   * Returns true if there is room to append `batches` more batches with `bytes` bytes in total, even if the disk fills
+   * up afterwards. If `batches` is 0, returns true if there is room for terms, votes and truncations, which use a small
+   * reserve.
    */
   admits(batches: number, bytes: number): boolean {
     return translateErrors(() => this.#native.admits(batches, bytes));
   }
 
-  /** Saves the Raft term and vote of a log. BAD_OPTION if the term decreases, or if the vote of a term changes (R1). */
+  /** Saves a log's Raft term and vote. Throws BAD_OPTION if the term decreases, or if a term's vote changes (R1). */
   saveHardState(sublog: number, state: HardState): number {
     return this.#written(translateErrors(() => this.#native.saveHardState(sublog, state.term, state.votedFor)));
   }
@@ -204,8 +209,8 @@ export class Journal {
 
   /**
    * Reads whole batches in order. The first batch holds `fromIndex`. More batches follow if they fit in `maxBytes`.
-   * Returns only durable, verified batches. Rejects with RANGE_GONE, BEYOND_TAIL, CORRUPT (R29) or IO_ERROR.
-   * The result is a view of `memory` if it fits there.
+   * Returns only durable batches with correct checksums. If they fit into `memory`, the result is a view of `memory`.
+   * Rejects with RANGE_GONE, BEYOND_TAIL, CORRUPT (R29) or IO_ERROR.
    */
   read(sublog: number, fromIndex: number, maxBytes: number, memory?: Uint8Array): Promise<Uint8Array> {
     return translateErrorsAsync(() => this.#native.read(sublog, fromIndex, maxBytes, memory));
@@ -232,12 +237,15 @@ export class Journal {
     return translateErrors(() => this.#native.findBulk(sublog, fromIndex, toIndex));
   }
 
-  /** Deletes the segment files that wait for reuse, in the background. */
+  /** Starts deleting, in the background, the free segment files that are being kept for reuse. */
   giveUpFreeSegments(): void {
     translateErrors(() => this.#native.giveUpFreeSegments());
   }
 
-  /** Compacts the segments that are full now, in the background, regardless of how many live batches must be copied. */
+  /**
+   * Compacts the segments that are already full more eagerly, in the background: whenever compaction frees more bytes
+   * than it copies. Normally it must free four times as many.
+   */
   reclaim(): void {
     translateErrors(() => this.#native.reclaim());
   }
@@ -253,9 +261,9 @@ export class Journal {
   }
 
   /**
-   * Replaces a damaged batch by another scribe's copy, which can be read once the returned write sequence number is
-   * durable. Throws BAD_OPTION if the copy is not of a damaged batch. Also throws BAD_BATCH, OVERLOADED, NO_SPACE,
-   * JOURNAL_FAILED or CLOSED.
+   * Replaces a damaged batch with another scribe's copy. The batch can be read again once the returned write sequence
+   * number is durable. Throws BAD_OPTION if `batch` does not match a damaged batch. Also throws BAD_BATCH, OVERLOADED,
+   * NO_SPACE, JOURNAL_FAILED or CLOSED.
    */
   repair(batch: Uint8Array): number {
     return this.#written(translateErrors(() => this.#native.repair(batch)));
@@ -282,7 +290,10 @@ export class Journal {
     return translateErrors(() => this.#native.stats());
   }
 
-  /** Closes the journal once all appended records are durable and all reads have ended. Rejects if it has failed. */
+  /**
+   * Closes the journal once all appended records are durable and all reads have ended. Rejects if the journal has
+   * failed.
+   */
   close(): Promise<void> {
     this.#closing ??= translateErrorsAsync(() => this.#native.close());
     return this.#closing;
@@ -294,12 +305,15 @@ export class Journal {
 }
 
 /**
- * Returns the write mode to use in this runtime. Only Node.js can use io_uring, because the addon waits for completions
- * with libuv handles. Bun aborts on those handles, and Deno never runs an idle handle.
+ * Returns the write mode to use in this JavaScript runtime. Only Node.js can use io_uring, because the addon waits for
+ * completed writes with libuv handles. Bun aborts if such handles are used, and Deno never runs libuv's idle handles.
  */
 function writeModeHere(wanted: JournalOptions['writeMode']): JournalOptions['writeMode'] {
   if (RUNTIME === 'Node.js') return wanted;
   if (wanted === 'io_uring')
-    throw new ScriptoriumError('BAD_OPTION', `writeMode io_uring does not work in ${RUNTIME}; choose another, or none`);
+    throw new ScriptoriumError(
+      'BAD_OPTION',
+      `writeMode io_uring does not work in ${RUNTIME}; choose another mode, or omit writeMode`,
+    );
   return wanted === undefined || wanted === 'auto' ? 'fdatasync' : wanted;
 }

@@ -1,10 +1,11 @@
 /**
- * A killed process may leave unfinished disk writes in the kernel. They could overwrite data of the next process
- * (native/recovery/late_writes.h). So the native code refuses to open the directory, and this module tries again.
+ * A killed process may leave unfinished disk writes in the kernel. They could overwrite data that the next process
+ * writes (native/recovery/late_writes.h). So the native code refuses to open the directory while such writes exist, and
+ * this module retries until they have finished.
  */
 import { ScriptoriumError } from '../base/errors.ts';
 
-/** An attempt to open the directory fails after 0.1 s if disk writes of a killed process are still unfinished. */
+/** The native code waits 0.1 s for unfinished writes before an attempt fails, so retries need no pause of their own. */
 const ATTEMPTS_IN_A_SECOND = 10;
 const TIMEOUT_SECONDS = 120;
 const SECONDS_BETWEEN_MESSAGES = 10;
@@ -21,7 +22,7 @@ export async function afterLateWrites<T>(
       const { code, message } = error as Error & { code?: string };
       if (code !== 'STILL_WRITTEN') throw error;
       if (failed >= TIMEOUT_SECONDS * ATTEMPTS_IN_A_SECOND) {
-        throw new ScriptoriumError('LOCKED', `${message}, after ${TIMEOUT_SECONDS} s; see whether the disk answers`);
+        throw new ScriptoriumError('LOCKED', `${message}, after ${TIMEOUT_SECONDS} s; check that the disk responds`);
       }
       if (failed % (SECONDS_BETWEEN_MESSAGES * ATTEMPTS_IN_A_SECOND) === 0) onWaiting(message);
     }

@@ -1,7 +1,7 @@
 /**
  * Reads one log of a `DurableLog` or a `ReadOnlyLog`: single entries, ranges in either direction, and its snapshot.
- * Reads are asynchronous, so `truncateSuffix` may cut off the log's tail during a read. Each reader detects this with a
- * `CutWatch` (log-state.ts), and never returns a mix of entries from before and after the cut.
+ * Reads are asynchronous, so `truncateSuffix` may remove the newest entries during a read. That is called a cut. Each
+ * reader detects cuts with a `CutWatch` (log-state.ts), and never returns a mix of entries from before and after a cut.
  */
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 import { BOOLEAN, checkArgument, INDEX, integer, optionsCheck } from '../base/options.ts';
@@ -22,7 +22,7 @@ export interface ReadOptions {
    */
   readonly limit?: number;
   /**
-   * Go from newer entries to older ones.
+   * Whether to read from newer entries to older ones.
    * @defaultValue false
    */
   readonly reverse?: boolean;
@@ -32,18 +32,18 @@ export interface ReadOptions {
 export interface LogEntry {
   /** The entry's place in its log, from 1. */
   readonly index: number;
-  /** Bytes of the entry, as a view of a larger buffer. Copy the bytes if the rest of the buffer should be freed. */
+  /** The entry's bytes, as a view of a larger buffer. Copy them if you keep them, so that the buffer can be freed. */
   readonly bytes: Uint8Array;
 }
 
 /**
  * A snapshot that `saveSnapshot` has stored. Iterate over it to get its pieces, each verified against its checksum. The
- * iteration throws CORRUPT, IO_ERROR, CLOSED, or RANGE_GONE if a newer snapshot has replaced this snapshot.
+ * iteration throws RANGE_GONE if a newer snapshot has replaced this one. It can also throw CORRUPT, IO_ERROR or CLOSED.
  */
 export interface LogSnapshot extends AsyncIterable<Uint8Array> {
   /**
-   * Index of the last entry that the snapshot covers. Continue with `read({ from: index + 1 })`, which throws
-   * RANGE_GONE if a newer snapshot has dropped that entry meanwhile.
+   * Index of the last entry that the snapshot covers. Continue with `read({ from: index + 1 })`. That call throws
+   * RANGE_GONE if a newer snapshot has since replaced the entry at `index + 1`.
    */
   readonly index: number;
   /** Total size of all pieces in bytes. */
@@ -68,8 +68,9 @@ const MAX_CHUNK_BYTES = 1024 * 1024;
 const grown = (chunkBytes: number): number => Math.min(chunkBytes * 2, MAX_CHUNK_BYTES);
 
 /**
- * Reads batches, beginning with the batch that holds the entry `index`. If the read fails and the tail was cut
- * meanwhile, the cut may be the cause. The result is then an empty cursor, and the caller checks the cut and retries.
+ * Reads batches, beginning with the batch that holds the entry `index`. If the read fails after a cut, the cut may be
+ * the cause. The function then returns an empty cursor instead of throwing, so that the caller handles the cut and
+ * retries.
  */
 async function readChunk(log: LogState, cuts: CutWatch, index: number, maxBytes: number): Promise<BatchCursor> {
   try {
@@ -103,7 +104,7 @@ export async function* readForwards(
       for (let bytes = cursor.next(); bytes !== null && !cuts.isBehind; bytes = cursor.next()) {
         if (cursor.index < next) continue;
         if (cursor.index > last || following?.isStopped()) return;
-        // The journal may return an entry just before the log is notified that it is durable. Hold such an entry back.
+        // The journal may return an entry just before `log.lastIndex` covers it. Do not yield such an entry yet.
         if (cursor.index > log.lastIndex) break;
         yield { index: cursor.index, bytes };
         next = cursor.index + 1;
@@ -112,7 +113,7 @@ export async function* readForwards(
   }
 }
 
-/** Yields the entries from `from` down to `to`. Throws RANGE_GONE if a cut removes the entry `from` meanwhile. */
+/** Yields the entries from `from` down to `to`. Throws RANGE_GONE if a cut removes entry `from` during the read. */
 async function* readBackwards(
   log: LogState,
   cuts: CutWatch,
@@ -168,8 +169,8 @@ export class LogReader {
   }
 
   /**
-   * A copy of the small value stored beside the log (see `setValue`), or null if there is none. Only a durable value is
-   * returned. Truncations and snapshots do not remove it.
+   * A copy of the small value that `setValue` has stored with the log, or null if there is none. A new value is visible
+   * once it is durable. Truncations and snapshots do not remove the value.
    */
   get value(): Uint8Array | null {
     return this.#log.value?.length ? Buffer.from(this.#log.value) : null;

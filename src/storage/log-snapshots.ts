@@ -1,10 +1,12 @@
 /**
  * Stores the snapshots of a `DurableLog`'s logs.
  *
- * The snapshot of log N is stored in a hidden log with the number 2^52 + N, with one entry for each piece. The journal
- * therefore checks, moves and repairs snapshots like any other entries. Every log can have a small value beside its
- * entries. The hidden log's value names the last piece of the valid snapshot, so writing that value switches to a new
- * snapshot atomically. Any entries after that piece belong to an unfinished snapshot.
+ * The snapshot of log N is stored in a hidden log with the number 2^52 + N. Each piece of the snapshot becomes an entry
+ * there, so the journal checks, moves and repairs snapshots like any other entries.
+ *
+ * The journal can store a little metadata with each log, called the log's value. The hidden log's value holds the index
+ * of the valid snapshot's last piece, so writing that value switches to a new snapshot atomically. Any entries after
+ * that piece belong to an unfinished snapshot.
  */
 import { isBytes } from '../base/bytes.ts';
 import { ScriptoriumError } from '../base/errors.ts';
@@ -24,11 +26,17 @@ export const LOG_NUMBER = integer(0, FIRST_HIDDEN_SUBLOG - 1);
 export const snapshotSublog = (sublog: number): number => FIRST_HIDDEN_SUBLOG + sublog;
 export const isHidden = (sublog: number): boolean => sublog >= FIRST_HIDDEN_SUBLOG;
 
-/** Maps the journal's log numbers to the user's, sorted. A log that has only a snapshot is included. */
+/**
+ * Returns the sorted numbers of the logs that the user sees, given the journal's logs. A hidden log counts as the log
+ * whose snapshot it holds.
+ */
 export const visibleLogs = (sublogs: readonly number[]): number[] =>
   [...new Set(sublogs.map((sublog) => sublog % FIRST_HIDDEN_SUBLOG))].sort((one, other) => one - other);
 
-/** Translates a range in a hidden log to the user's log number, with `inSnapshot` set. Other ranges are unchanged. */
+/**
+ * Converts a damaged range to the form that is reported to the user. A range in a hidden log gets the number of the
+ * user's log, and `inSnapshot: true`. Other ranges are unchanged.
+ */
 export const asUserSees = <Range extends Pick<DamagedRange, 'sublog' | 'inSnapshot'>>(range: Range): Range =>
   isHidden(range.sublog) ? { ...range, sublog: range.sublog - FIRST_HIDDEN_SUBLOG, inSnapshot: true } : range;
 
@@ -90,7 +98,7 @@ export async function writePieces(
     stage.close();
     writtenBytes += stage.byteLength;
     written = write(stage.bytes.subarray(0, stage.byteLength));
-    written.catch(() => {}); // It is awaited later, unless `pieces` throws first.
+    written.catch(() => {}); // Avoids an unhandled rejection. `written` is awaited later, unless `pieces` throws first.
     stage.clear();
   };
   for await (const piece of pieces) {

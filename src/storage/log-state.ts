@@ -6,7 +6,7 @@ import { ScriptoriumError } from '../base/errors.ts';
 import type { Journal, SublogState } from './journal.ts';
 import { type StoredSnapshot, snapshotSublog, storedSnapshot } from './log-snapshots.ts';
 
-/** Where a log is read from: an open journal, or a view of a directory. */
+/** Where a log is read from: an open journal, or a read-only view of a journal's directory. */
 export interface LogSource extends Pick<Journal, 'read' | 'readThrough'> {
   sublog(sublog: number): Pick<SublogState, 'logStart' | 'tail' | 'value'>;
 }
@@ -82,7 +82,7 @@ export class CutWatch {
     let from = Number.POSITIVE_INFINITY;
     for (; this.#seen.next !== null; this.#seen = this.#seen.next) from = Math.min(from, this.#seen.next.from);
     if (from > needed) return from - 1;
-    const message = `the entries from ${from} on were cut off meanwhile; discard any state derived from them`;
+    const message = `the entries from ${from} on were removed during the read; discard any state derived from them`;
     throw new ScriptoriumError('RANGE_GONE', message, { nextIndex: from });
   }
 }

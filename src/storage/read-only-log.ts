@@ -1,4 +1,4 @@
-/** A read-only view of a directory's logs at one moment. Another process may write to the directory meanwhile. */
+/** A read-only view of a directory's logs at one moment. Another process may keep writing to the directory. */
 import { resolve } from 'node:path';
 import { addon, type NativeView } from '../base/addon/addon.ts';
 import { checkArgument } from '../base/options.ts';

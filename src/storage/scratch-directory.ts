@@ -4,8 +4,9 @@ import { join } from 'node:path';
 import { making } from './file-errors.ts';
 
 /**
- * Creates a temporary directory in `parent`. Delete it with `remove`, or declare it with `await using`. Throws
- * READ_ONLY, NO_SPACE, or BAD_OPTION if `parent` does not exist.
+ * Creates a temporary directory in `parent`. To delete it, call `remove` on the result, or bind the result with
+ * `await using`. Rejects with BAD_OPTION if `parent` does not exist, and with READ_ONLY or NO_SPACE if it cannot be
+ * written to.
  */
 export async function makeScratchDirectory(parent: string, name = 'scriptorium') {
   const prefix = join(parent, `${name}-`);
@@ -15,8 +16,8 @@ export async function makeScratchDirectory(parent: string, name = 'scriptorium')
 }
 
 /**
- * Calls `open` with a new temporary directory in `parent`. The directory is deleted when the result is closed, or at
- * once if `open` fails.
+ * Calls `open` with a new temporary directory in `parent`. The directory is deleted when the result is closed, or
+ * immediately if `open` fails.
  */
 export async function openInScratchDirectory<Opened extends { close(): Promise<void> }>(
   parent: string,

@@ -1,7 +1,8 @@
 /**
- * Prevents an oversized snapshot from filling the disk permanently. The journal frees segments oldest first. So the
- * space of an abandoned snapshot comes back only after all older live entries have been copied to new segments, and
- * this copying needs free space. A snapshot must therefore be abandoned while that space is still there.
+ * Prevents an oversized snapshot of an embedded log from filling the disk permanently. The snapshot is written into the
+ * journal, which frees its segments oldest first. So the space of an abandoned snapshot comes back only after all older
+ * live entries have been copied to new segments. That copying needs free space, so a snapshot that does not fit must be
+ * abandoned before the disk is completely full.
  */
 import { statfs } from 'node:fs/promises';
 import { resolve } from 'node:path';
@@ -22,8 +23,8 @@ export class SnapshotHeadroom {
   }
 
   /**
-   * Call this after opening the journal. If space is short, it restarts the compaction, because the previous process
-   * may have ended before it had reclaimed the space of an abandoned snapshot.
+   * Starts a journal compaction if space is short. Call this after opening the journal, because the previous process
+   * may have exited before it had reclaimed the space of an abandoned snapshot.
    */
   async resume(): Promise<void> {
     if (await this.#hasLessThan(2 * SEGMENTS_FOR_COPYING)) this.#journal.reclaim();
@@ -40,16 +41,18 @@ export class SnapshotHeadroom {
   }
 
   /**
-   * Throws NO_SPACE if a snapshot that has written `writtenBytes` so far must be abandoned. A snapshot of at most one
-   * segment may use the last free space, because saving a snapshot is how the user frees space. After a refusal, this
-   * exception no longer applies until there is enough space again.
+   * Throws NO_SPACE if a snapshot that has written `writtenBytes` so far must be abandoned.
+   *
+   * A snapshot of at most one segment is normally not checked, because saving a snapshot is how the user frees space.
+   * After a refusal, however, snapshots of every size are checked until there is enough space again.
    */
   async check(writtenBytes: number): Promise<void> {
     if (writtenBytes <= (this.#wasShort ? 0 : this.#journal.stats().segmentBytes)) return;
     this.#wasShort = await this.#hasLessThan(SEGMENTS_FOR_COPYING);
     if (!this.#wasShort) return;
     const message =
-      `the snapshot was not saved: after ${writtenBytes} bytes, ` + `${this.#directory} is nearly full; free space`;
+      `the snapshot was not saved: after ${writtenBytes} bytes, ` +
+      `${this.#directory} is nearly full; free some disk space`;
     throw new ScriptoriumError('NO_SPACE', message, { outcome: 'not-executed' });
   }
 }

@@ -1,7 +1,7 @@
 /**
- * The methods that change one numbered log of a `DurableLog`, and `follow`, which waits for new entries. This file
- * validates each call, and passes it to the `TickCommit` that all logs of the directory share. Readers see a new entry
- * only once it is durable, but they see a truncation at once.
+ * Implements the methods that change one numbered log of a `DurableLog`, and `follow`, which waits for new entries.
+ * This file validates each call and passes it to `TickCommit`, the group commit that all logs of the directory share.
+ * Readers see a new entry only when it is durable, but they see a truncation immediately.
  */
 import { types } from 'node:util';
 import { isBytes } from '../base/bytes.ts';
@@ -52,7 +52,8 @@ export interface AppendOptions extends ValueOptions {
 export interface SnapshotOptions {
   /**
    * Allows an index above `lastIndex`, as for a snapshot from a Raft leader. All entries are dropped, and the next
-   * entry gets the index after the snapshot's. No append may be pending or be made until the snapshot is saved.
+   * entry gets the index after the snapshot's. No append may be pending, and none may be started until the snapshot is
+   * saved.
    * @defaultValue false
    */
   readonly skipAhead?: boolean;
@@ -85,8 +86,9 @@ const checkFollowOptions = optionsCheck<FollowOptions>({ from: INDEX, signal: SI
 const LAST_DROPPED = integer(0);
 
 /**
- * A copy of `AppendOptions`. Reading a caller's options or array may run the caller's code, such as a getter. So an
- * append copies both first: nothing may throw or change between the check of its entries and their staging.
+ * A copy of `AppendOptions`. Nothing may throw or change between checking an append's entries and passing them to
+ * `TickCommit`. But reading the application's options or array of entries can run its code, such as a getter. So an
+ * append copies both before it checks the entries.
  */
 interface Conditions {
   readonly at: number | undefined;
@@ -99,8 +101,8 @@ const MAX_LOGS = 65_536;
 
 /**
  * Limits the number of logs in one directory, because each segment file starts with the state of all logs. An emptied
- * log still counts, because the directory must remember its next index. The limit is checked before an append joins a
- * shared disk write, so only the append to the new log fails.
+ * log still counts, because the directory must remember that log's next index. The limit is checked before an append
+ * joins a group commit, so that exceeding it fails only that append and not the whole group.
  */
 export class LogCountLimit {
   readonly #taken: Set<number>;
@@ -114,7 +116,8 @@ export class LogCountLimit {
     if (this.#taken.size >= MAX_LOGS && !this.#taken.has(sublog)) {
       throw new ScriptoriumError(
         'TOO_MANY_LOGS',
-        `the directory has ${MAX_LOGS} logs and snapshots; append to a log that was emptied, or use another directory`,
+        `the directory has reached its limit of ${MAX_LOGS} logs and snapshots; ` +
+          'reuse an emptied log, or use another directory',
       );
     }
     this.#taken.add(sublog);
@@ -169,11 +172,11 @@ export class Sublog extends LogReader {
   readonly #readers = new WaitingReaders();
   readonly #appender: Appender;
   /**
-   * One element for each `truncateSuffix` that is not durable yet, oldest first: the highest index that survives this
-   * truncation and all later ones.
+   * One element for each `truncateSuffix` that is not durable yet, oldest first. Each element is the highest index that
+   * survives its own truncation and all later truncations.
    */
   readonly #keptByCuts: number[] = [];
-  /** The `firstIndex` that would be recovered after a crash. `firstIndex` itself advances before it is durable. */
+  /** The `firstIndex` that a crash would leave. It lags behind `firstIndex` until a drop of entries is durable. */
   #durableFirstIndex: number;
   /** True once this log counts towards the directory's limit on the number of logs. */
   #isCounted = false;
@@ -318,7 +321,7 @@ export class Sublog extends LogReader {
     if (this.#commit.refusal !== null) throw this.#commit.refusal;
     if (index < this.#durableFirstIndex) return;
     if (index >= log.firstIndex && log.snapshot !== null) {
-      const message = `the snapshot needs the entries from ${log.firstIndex} on; drop them with saveSnapshot`;
+      const message = `the snapshot needs the entries from ${log.firstIndex} on; use \`saveSnapshot\` to drop them`;
       throw new ScriptoriumError('BAD_OPTION', message);
     }
     await this.#dropThrough(Math.max(index, log.firstIndex - 1));
@@ -326,8 +329,8 @@ export class Sublog extends LogReader {
 
   /**
    * Removes the entry `index` and all later entries, even inside a batch, and resolves when that is durable. The next
-   * append gets `index`, and need not wait for this call. Earlier appends from `index` on that are not durable yet are
-   * removed too, but their promises still resolve.
+   * append gets `index`, and need not wait for this call. Entries from `index` on that are still being written are
+   * removed too, but the promises of their appends still resolve.
    * @example await log.truncateSuffix(101); // lastIndex is now 100
    * @throws RANGE_GONE if `index` is below `firstIndex`; BEYOND_TAIL if it is above the index of the next append;
    * TOO_LARGE, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, BAD_OPTION, CLOSED.
@@ -360,8 +363,8 @@ export class Sublog extends LogReader {
    * that step is durable. The pieces are read back as they were given, except that a piece above 1 MiB is split.
    * @example await log.saveSnapshot(log.lastIndex, [Buffer.from('3 orders')]);
    * @throws Any error of `pieces`; BEYOND_TAIL if `index` is above `lastIndex`; RANGE_GONE if `truncateSuffix` removes
-   * the entry `index`, or the entry after it was dropped; OVERLOADED while this log saves another snapshot; NO_SPACE,
-   * TOO_LARGE, TOO_MANY_LOGS, JOURNAL_FAILED, BAD_OPTION, CLOSED.
+   * the entry `index`, or if the entry `index + 1` was already dropped; OVERLOADED while this log saves another
+   * snapshot; NO_SPACE, TOO_LARGE, TOO_MANY_LOGS, JOURNAL_FAILED, BAD_OPTION, CLOSED.
    */
   async saveSnapshot(
     index: number,
@@ -403,8 +406,8 @@ export class Sublog extends LogReader {
   }
 
   /**
-   * Returns a function that throws if a snapshot at `index` does not fit the log. The caller repeats this check while
-   * it writes the snapshot, because the log may be truncated meanwhile.
+   * Returns a function that throws if a snapshot at `index` does not fit the log. `saveSnapshot` calls that function
+   * repeatedly, because the log may be truncated while the snapshot is being written.
    */
   #snapshotCheck(index: number, { skipAhead = false }: SnapshotOptions): () => void {
     const log = this.#log;
@@ -440,7 +443,7 @@ export class Sublog extends LogReader {
     return durable;
   }
 
-  /** Copies the option `value`, if it is given, and pairs it with a callback that makes it visible to readers. */
+  /** Copies the option `value`, if it is given. Returns the copy with a callback that makes it visible to readers. */
   #attach(options: ValueOptions | undefined): AttachedValue | undefined {
     if (options?.value === undefined) return undefined;
     const value = new Uint8Array(options.value);
@@ -487,8 +490,9 @@ export class Sublog extends LogReader {
 }
 
 /**
- * Drops the pieces of an unfinished snapshot from the hidden log that stores them. If the journal refuses, the pieces
- * stay until the next snapshot is saved or the directory is reopened.
+ * Drops the pieces of an unfinished snapshot. A snapshot's pieces are stored as entries of a hidden sublog, whose
+ * number is `hidden`. If the journal refuses the change, the pieces stay until the next snapshot is saved or the
+ * directory is reopened.
  */
 export async function discardUnfinished(journal: Journal, commit: TickCommit, hidden: number): Promise<void> {
   try {
@@ -503,7 +507,7 @@ const beyondTail = (index: number, lastIndex: number): ScriptoriumError =>
   new ScriptoriumError('BEYOND_TAIL', `index ${index} is beyond the last entry, ${lastIndex}`);
 
 const tooLarge = (what: string, bytes: number, limit: number): ScriptoriumError =>
-  new ScriptoriumError('TOO_LARGE', `${what} of ${bytes} bytes; the limit is ${limit}`);
+  new ScriptoriumError('TOO_LARGE', `${what} has ${bytes} bytes; the limit is ${limit}`);
 
 function checkEntry(entry: unknown): void {
   if (!isBytes(entry)) throw new ScriptoriumError('BAD_OPTION', 'an entry must be a Uint8Array that is not detached');

@@ -103,7 +103,7 @@ export class PendingAppends {
     const mask = this.#indexes.length - 1;
     const first = Math.max(place, this.#head);
     if (first >= this.#tail) return;
-    // `resolve` with a rejected promise works like `reject`. So an append needs to store only the `resolve` function.
+    // Resolving with a rejected promise has the effect of `reject`. So each append stores only its `resolve` function.
     const rejection = rejected(error);
     for (let at = first; at < this.#tail; at += 1) {
       const slot = at & mask;
@@ -159,8 +159,8 @@ interface Staged {
 }
 
 /**
- * A log's new value (see `Sublog.setValue`), to be stored atomically with an append. Such an append needs a batch of
- * its own, so call `submit` before it.
+ * New metadata for a log (see `Sublog.setValue`), to be stored atomically with an append. Such an append needs a batch
+ * of its own, so call `submit` before making the append.
  */
 export interface AttachedValue {
   readonly value: Uint8Array;
@@ -215,7 +215,10 @@ export class TickCommit {
     return this.#added(appender, 1, bytes, attached);
   }
 
-  /** Appends all entries to one batch. Resolves with the index of the last entry. `bytes`: total size with headers. */
+  /**
+   * Appends all entries to one batch, and resolves with the index of the last entry. `bytes` is the total size of the
+   * entries, including their headers.
+   */
   appendBatch(
     appender: Appender,
     entries: readonly Uint8Array[],
@@ -307,8 +310,8 @@ export class TickCommit {
   }
 
   /**
-   * Called when submitted records wait for disk space. That could take arbitrarily long, so their promises reject now.
-   * The outcome is `unknown`, because the records still become durable if space is freed.
+   * Called when submitted records are blocked by a full disk. The wait could be arbitrarily long, so their promises
+   * reject now. The outcome is `unknown`, because the records still become durable if space is freed.
    */
   rejectBlocked(shortage: ScriptoriumError): void {
     const unknown = new ScriptoriumError(shortage.code, shortage.message, { cause: shortage, outcome: 'unknown' });
@@ -340,7 +343,7 @@ export class TickCommit {
   }
 
   #admissionError(): ScriptoriumError {
-    return this.#refusal ?? new ScriptoriumError('OVERLOADED', 'more than maxPendingBytes wait for the disk');
+    return this.#refusal ?? new ScriptoriumError('OVERLOADED', 'writes waiting for the disk exceed maxPendingBytes');
   }
 
   /** Ensures that the open batch belongs to `appender` and has room for `bytes`, and that it will be submitted. */
@@ -381,7 +384,7 @@ export class TickCommit {
     this.#newest = submission;
   }
 
-  /** Rejects the collected appends, because the journal refused them. Later appends reuse their indexes. */
+  /** Rejects the staged appends, because the journal refused them. Later appends reuse their indexes. */
   #rejectStaged(error: unknown): void {
     for (const { appender, firstIndex } of this.#staged.reverse()) appender.nextIndex = firstIndex;
     assert(this.#pendingBytes >= this.#stagedBytes, 'refused appends were counted as pending');

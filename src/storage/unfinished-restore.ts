@@ -22,11 +22,11 @@ export async function markUnfinished(directory: string, isUnfinished: boolean): 
   }
 }
 
-/** Throws NOT_FORMATTED if the directory is marked. */
+/** Throws NOT_FORMATTED if the directory contains the marker. */
 export function assertFinished(directory: string): void {
   if (!existsSync(join(directory, MARK))) return;
   throw new ScriptoriumError(
     'NOT_FORMATTED',
-    `the restore into ${directory} has not finished; if it no longer runs, empty the directory and repeat it`,
+    `the restore into ${directory} has not finished; if it is no longer running, empty the directory and run the restore again`,
   );
 }

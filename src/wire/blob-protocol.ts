@@ -76,10 +76,10 @@ const LISTED_OBJECT = struct({
   }),
 );
 
-/** Free bytes needed in front of a piece to send it without copying: a frame header and a request number. */
+/** The free bytes needed before a piece to send it without copying. They take a frame header and a request number. */
 export const PIECE_HEADROOM_BYTES = FRAME_HEADER_BYTES + 8;
 
-/** A codec that reads and writes nothing. It only adds a field to the message's type. */
+/** Returns a codec that reads and writes nothing. It declares a field of a message that is not in the frame's head. */
 const notInHead = <Value>() =>
   custom(
     () => undefined as Value,
@@ -106,16 +106,16 @@ const NEW_BLOB = union(choice(['dataBlob', 'snapshot', 'bundle']), {
  */
 const LISTED_DATA_BLOB = struct({ id: u64, size: u32, isWhole: flag, lastIndex: u64 });
 /**
- * A worker's report to the scribes that the archive at `url` has the log through the entry `index`, and all data blobs
- * that these entries need.
+ * A worker's report to the scribes that the archive at `url` holds the log up to the entry `index`, and all data blobs
+ * that those entries need.
  */
 const ARCHIVE_REPORT = struct({ url: ARCHIVE_URL, index: u64 });
 const PIECE_BLOCKS = u32.refuse('a piece beyond its limits', (blocks) => blocks === 0 || blocks > MAX_PIECE_BLOCKS);
 
 export const BLOB_CALLS = {
   /**
-   * Starts an upload, which continues with `writeBlob` and ends with `completeBlob`, in order and on one link. The
-   * scribe answers `completeBlob` when the blob is durable.
+   * Starts an upload. The upload continues with `writeBlob` and ends with `completeBlob`, and these requests must be
+   * sent in order on one link. The scribe answers `completeBlob` when the blob is durable.
    */
   beginBlob: struct({ upload: u64, blob: NEW_BLOB }),
   writeBlob: struct({ upload: u64, block: u32, ...PIECE }),
@@ -131,7 +131,7 @@ export const BLOB_CALLS = {
   describeObject: struct({ id: HASH }),
   /** Waits until the scribe has durably assembled the data blob that the committed log entry `plan` describes. */
   awaitDataBlob: struct({ dataBlob: u64, plan: ENTRY_ID }),
-  /** Waits until the scribe can serve the out-of-line values through this committed entry without the log. */
+  /** Waits until the out-of-line values up to the committed entry `through` would survive dropping their entries. */
   keepOutOfLineValues: struct({ through: ENTRY_ID }),
   /** Asks how much space the scribe has. A leader asks this before it logs an out-of-line value of `bytes` bytes. */
   askSpace: struct({ bytes: u32 }),
@@ -140,12 +140,13 @@ export const BLOB_CALLS = {
   archived: struct({ report: ARCHIVE_REPORT }),
   listDataBlobs: struct({}),
   /**
-   * Asks the scribe to delete no data blob for a minute. The hold ends early if this link closes or the disk is full.
+   * Asks the scribe not to delete any data blob for a minute, so that a backup can read them. The hold ends early if
+   * this link closes or the disk is full.
    */
   holdDataBlobs: struct({}),
   /**
-   * Reports that the archive's copies of these cold data blobs were just verified. The scribe deletes its own copies of
-   * them while it is short of space.
+   * Reports that the archive's copies of these cold data blobs were just verified. If the scribe is short of space, it
+   * deletes its own copies.
    */
   releaseDataBlobs: struct({ ids: DATA_BLOB_IDS }),
 };

@@ -1,4 +1,4 @@
-/** Reads little-endian fields that a peer has sent. Throws BAD_FRAME for an invalid value and a read past the end. */
+/** Reads little-endian fields that a peer has sent. Throws BAD_FRAME for an invalid value or a read past the end. */
 
 import { ScriptoriumError } from '../base/errors.ts';
 import { keepShape } from '../base/keep-shape.ts';
@@ -15,7 +15,7 @@ const MAX_JOINED = 12;
 export const badFrame = (why: string): ScriptoriumError => new ScriptoriumError('BAD_FRAME', `bad frame: ${why}`);
 
 /**
- * Reads a little-endian u32 that lies within `bytes`. For loops over many entries, where a ByteReader costs too much.
+ * Reads a little-endian u32 without a bounds check. Use it in loops over many entries, where a ByteReader is too slow.
  */
 export const u32At = (bytes: Uint8Array, offset: number): number =>
   (bytes[offset]! | (bytes[offset + 1]! << 8) | (bytes[offset + 2]! << 16) | (bytes[offset + 3]! << 24)) >>> 0;
@@ -80,7 +80,7 @@ export class ByteReader {
     const offset = this.#advance(8);
     const low = u32At(this.#bytes, offset);
     const high = u32At(this.#bytes, offset + 4);
-    if (high === 0) return low; // V8 would allocate the result of the sum below as a double, even if it is small.
+    if (high === 0) return low; // Fast path: V8 would allocate the sum below as a double, even for a small value.
     if (high >= MAX_HIGH_WORD) throw badFrame('an integer of 2^53 or more');
     return high * TWO_32 + low;
   }
@@ -107,7 +107,7 @@ export class ByteReader {
   /** Reads a 16-bit length, then UTF-8 text. Control characters become spaces, to protect logs and terminals (N21). */
   prose(maxBytes: number): string {
     const length = this.u16();
-    if (length > maxBytes) throw badFrame('a text beyond its limit');
+    if (length > maxBytes) throw badFrame('a text that is too long');
     return this.#buffer(length)
       .toString('utf8')
       .replaceAll(/\p{Cc}/gu, ' ');
@@ -117,7 +117,7 @@ export class ByteReader {
   ascii(pattern: RegExp): string {
     const length = this.u8();
     const text = length === 0 ? '' : textAt(this.#bytes, this.#advance(length), length);
-    if (!pattern.test(text)) throw badFrame('a name with characters or a length that is not allowed');
+    if (!pattern.test(text)) throw badFrame('a name with invalid characters or an invalid length');
     return text;
   }
 

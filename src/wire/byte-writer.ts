@@ -1,11 +1,14 @@
-/** Writes little-endian fields. A value that does not fit is a bug of this process and throws a RangeError. */
+/**
+ * Writes the little-endian fields of the binary formats. A number that does not fit its field is a bug in the caller,
+ * and causes a RangeError.
+ */
 
 import { crc32c } from '../base/addon/addon.ts';
 import { keepShape } from '../base/keep-shape.ts';
 
 const TWO_32 = 2 ** 32;
 
-/** Writes a little-endian u32 that lies within `bytes`. */
+/** Writes a little-endian u32 at `offset`. The caller must ensure that it fits within `bytes`. */
 export function putU32(bytes: Uint8Array, offset: number, value: number): void {
   bytes[offset] = value;
   bytes[offset + 1] = value >>> 8;
@@ -14,8 +17,8 @@ export function putU32(bytes: Uint8Array, offset: number, value: number): void {
 }
 
 /**
- * Writes a little-endian u64 that lies within `bytes`.
- * @throws RangeError beyond 2^53 - 1.
+ * Writes a little-endian u64 at `offset`. The caller must ensure that it fits within `bytes`.
+ * @throws RangeError unless `value` is an integer from 0 to 2^53 - 1.
  */
 export function putU64(bytes: Uint8Array, offset: number, value: number): void {
   putU32(bytes, offset, within(value, Number.MAX_SAFE_INTEGER) >>> 0);
@@ -74,7 +77,7 @@ export class ByteWriter {
   hex128(value: string): void {
     if (value !== lastId.hex) {
       const bytes = Buffer.alloc(16);
-      if (value.length !== 32 || bytes.write(value, 'hex') !== 16) throw new RangeError('not 32 hex digits');
+      if (value.length !== 32 || bytes.write(value, 'hex') !== 16) throw new RangeError('an id must be 32 hex digits');
       lastId.bytes = bytes;
       lastId.hex = value;
     }
@@ -94,7 +97,7 @@ export class ByteWriter {
   ascii(value: string): void {
     this.u8(value.length);
     const offset = this.#advance(value.length);
-    // For names, a loop is several times faster than the call of `Buffer.write`.
+    // For short texts such as names, a loop is several times faster than calling `Buffer.write`.
     for (let at = 0; at < value.length; at++) this.#bytes[offset + at] = value.charCodeAt(at);
   }
 

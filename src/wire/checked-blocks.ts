@@ -1,7 +1,7 @@
 /**
  * Computes and verifies the digest of an object, which is a snapshot or a bundle (objects.ts). The content is hashed in
- * blocks of 256 KiB (SNAPSHOT_BLOCK_BYTES), and the digest is the SHA-256 of the SHA-256s of these blocks. They are not
- * the 4 KiB blocks in which scribes store a blob (blob.ts).
+ * blocks of 256 KiB (SNAPSHOT_BLOCK_BYTES), and the digest is the SHA-256 of the SHA-256s of these blocks. Do not
+ * confuse these blocks with the 4 KiB blocks in which scribes store a blob (blob.ts).
  */
 import { createHash } from 'node:crypto';
 import { ScriptoriumError } from '../base/errors.ts';
@@ -18,7 +18,10 @@ export class BlockSums {
   /** Adds the next block. Throws TOO_LARGE if the block is too large, or if there are too many blocks. */
   add(block: Uint8Array): void {
     if (block.length > SNAPSHOT_BLOCK_BYTES || this.#blocks >= MAX_BLOCKS)
-      throw new ScriptoriumError('TOO_LARGE', `the limit is ${MAX_BLOCKS} blocks of ${SNAPSHOT_BLOCK_BYTES} bytes`);
+      throw new ScriptoriumError(
+        'TOO_LARGE',
+        `a snapshot or bundle must have at most ${MAX_BLOCKS} blocks of at most ${SNAPSHOT_BLOCK_BYTES} bytes each`,
+      );
     this.#digest.update(sha256(block));
     this.#blocks++;
     this.#bytes += block.length;
@@ -76,7 +79,7 @@ export async function* checkedBlocks(
     yield block;
   }
   if (isSameContent(sums.totals, expected)) return;
-  throw new ScriptoriumError('BAD_SNAPSHOT', `${source} has other blocks than its manifest describes`);
+  throw new ScriptoriumError('BAD_SNAPSHOT', `the blocks of ${source} do not match its manifest`);
 }
 
 export class WrongHash extends ScriptoriumError {

@@ -61,7 +61,7 @@ export const PROPOSAL_HEAD_BYTES = FRAME_HEADER_BYTES + 17;
 export interface ProposeRequest {
   readonly kind: 'propose';
   readonly request: number;
-  /** Milliseconds that the client still waits for the reply. A duration is sent, because the clocks may differ. */
+  /** How many more milliseconds the client will wait for the reply. It is a duration, because clocks may differ. */
   readonly deadlineMillis: number;
   /** True if the leader is to append the entries even if its memory is full. */
   readonly evenIfFull: boolean;
@@ -101,13 +101,13 @@ interface QueryReply {
 }
 
 /**
- * Limits that the command `tune` changes on running servers. The first two apply to workers (`BatchLimits`), and the
+ * Limits that `scriptorium tune` changes on running servers. The first two apply to workers (`BatchLimits`), and the
  * last two to scribes (`WriteOptions`).
  */
 export interface Settings {
   /** The maximum size of a batch in bytes. Absent while the leader adapts the size to the load. */
   readonly maxBatchBytes?: number;
-  /** How many batches the leader sends before the first of them is committed. */
+  /** The maximum number of batches that the leader has sent and that are not yet committed. */
   readonly maxBatchesInFlight?: number;
   /** The size up to which a scribe gathers records for one group commit. */
   readonly maxBlockBytes?: number;
@@ -123,9 +123,10 @@ const SETTINGS: Codec<Settings> = struct({
 });
 
 /**
- * What a `codeUpgrade` request asks for. `order` logs the upgrade for all workers. `try` tests the new code on a copy
- * of the state, only on the worker that gets the request. `replay` is for new code that rebuilds the state from the log
- * instead of taking it over (`CodeUpgrade.replays`).
+ * What a `codeUpgrade` request asks for:
+ * - `order`: append the upgrade to the log, for all workers.
+ * - `try`: test the new code on a copy of the state, only on the worker that receives the request.
+ * - `replay`: upgrade to code that rebuilds the state from the log instead of taking it over (`CodeUpgrade.replays`).
  */
 export const CODE_UPGRADE_STEPS = ['order', 'try', 'replay'] as const;
 export type CodeUpgradeStep = (typeof CODE_UPGRADE_STEPS)[number];
@@ -166,16 +167,16 @@ const CALLS = {
   /** To any server: use these settings for `leaseMillis`. The reply is a `statusReply` with the `Settings` in force. */
   override: struct({ leaseMillis: u32, settings: SETTINGS }),
   /**
-   * To any server: add these settings to those that it keeps until it exits. Empty settings drop all kept settings. The
-   * reply is the same as for `override`.
+   * To any server: apply these settings until the server exits, in addition to those kept earlier. Empty settings
+   * discard all kept settings. The reply is the same as for `override`.
    */
   keepSettings: struct({ settings: SETTINGS }),
   changeMembers: struct({ change: CHANGE }),
-  /** Report the addresses of the other workers, at once and after every change. */
+  /** To a worker: report the addresses of the other workers, immediately and again after every change. */
   watchWorkers: struct({}),
   /**
-   * Asks a worker to forward this link's requests to `leader`, if only a leader can serve them. This lasts while that
-   * worker leads, or until a `relay` with null. There is no reply.
+   * Asks a worker to forward to `leader` those requests on this link that only a leader can serve. Forwarding lasts as
+   * long as `leader` leads, or until a `relay` request with null. There is no reply.
    */
   relay: struct({ leader: nullable(SERVER_ADDRESS) }),
   /** Makes all workers skip a poison entry, which is a log entry that crashes their state machines. */
@@ -186,13 +187,13 @@ const CALLS = {
     code: MACHINE_CODE,
     /**
      * A query for the new code. With `try`, it makes the request a dry run that stores nothing, and the reply has the
-     * answers to the query. With `order`, the upgrade is refused if the new code throws on this query against the
-     * latest state. The query then replaces the runtime's default, `dryRunQuery`.
+     * answers to the query. With `order`, the new code runs the query against the latest state, and the upgrade is
+     * refused if the query throws. If the field is absent, `order` uses `MachineRuntime.dryRunQuery` for this check.
      */
     query: trailing(bytes(u32), undefined),
     /**
-     * The state machine's settings as JSON, which the hash of `code` covers. This field can only be encoded after a
-     * `query`. To send settings without a query, send an empty query.
+     * The state machine's settings as JSON. The hash in `code` includes them. This field can be encoded only if `query`
+     * is present, so to send settings without a query, send an empty query.
      */
     settings: trailing(bytes(u16, MAX_SETTINGS_BYTES), undefined),
   }),
@@ -214,10 +215,10 @@ const CALLS = {
     deadlineMillis: u32,
     evenIfFull: flag,
     outOfLineBytes: u32.refuse(
-      'an out-of-line value beyond its limits',
+      'an out-of-line value that is empty or too large',
       (length) => length === 0 || length > MAX_OUT_OF_LINE_BYTES,
     ),
-    section: rest.refuse('an out-of-line value for other than one command', (section) => countEntries(section) !== 1),
+    section: rest.refuse('an out-of-line value without exactly one command', (section) => countEntries(section) !== 1),
     ...PIECE,
   }),
   /**
@@ -230,9 +231,12 @@ const CALLS = {
 
 const THROWN_CODE = prose(MAX_CODE_BYTES)
   .convert(parseCode, (code) => JSON.stringify(code))
-  .refuse('no code of an error', (code) => code === undefined);
+  .refuse('an invalid error code', (code) => code === undefined);
 
-/** The fields of each reply, which follow the request's number. `encodeReply` encodes the two hot replies by hand. */
+/**
+ * The fields of each reply, which follow the request's number. The replies to proposals and queries are missing here:
+ * they are on the hot path, so `encodeReply` encodes them by hand.
+ */
 const ANSWERS = {
   failure: struct({
     code: ERROR_CODE,
@@ -245,11 +249,11 @@ const ANSWERS = {
   /** The status of a server, as JSON. net/status/status.ts describes the fields for each role. */
   statusReply: struct({ status: rest.convert(parseStatus, (status) => Buffer.from(JSON.stringify(status))) }),
   membersChanged: struct({}),
-  /** Answers `watchWorkers`, and again after each change. The newest worker is last. */
+  /** Answers `watchWorkers`, and is sent again after each change. The newest worker is last. */
   workers: struct({ addresses: list(u8, SERVER_ADDRESS, MAX_WORKERS_REPORTED) }),
   /** Answers `skip`, once the entry that orders the skip is committed. */
   skipped: struct({}),
-  /** Answers `codeUpgrade`, once the new code has taken over the state, or for `try` a copy of the state. */
+  /** Answers `codeUpgrade` once the new code has taken over the state. For `try`, that state is a temporary copy. */
   codeUpgraded: struct({ dryRunResult: trailing(DRY_RUN_RESULT, undefined) }),
   snapshotDescription: struct({ snapshot: MANIFEST }),
   ...BLOB_ANSWERS,
@@ -263,8 +267,8 @@ export type ClientReply = Numbered<ClientAnswer>;
 export type Failure = Extract<ClientReply, { kind: 'failure' }>;
 
 /**
- * Encodes a request as a frame. A proposal or query is written into `memory`, if that is given. A proposal's entries
- * may already lie in `memory`, at PROPOSAL_HEAD_BYTES.
+ * Encodes a request as a frame. If `memory` is given, a proposal or query is encoded into it. The caller may already
+ * have written a proposal's entries into `memory`, at the offset PROPOSAL_HEAD_BYTES.
  */
 export function encodeRequest(message: ClientRequest, memory?: Buffer): Uint8Array {
   switch (message.kind) {
@@ -289,8 +293,9 @@ export function encodeRequest(message: ClientRequest, memory?: Buffer): Uint8Arr
 }
 
 /**
- * Encodes the proposal of one command with an out-of-line value, as one frame for each piece. Set `hasHeadroom` if the
- * memory in front of each piece has room for the proposal's whole head, so that the pieces need not be copied.
+ * Encodes the proposal of one command with an out-of-line value. Returns one frame for each piece of the value. Set
+ * `hasHeadroom` if the memory in front of each piece is free and can hold the proposal's whole head. The frames are
+ * then built in place, without copying the pieces.
  */
 export function encodeWithOutOfLineValue(
   { request, deadlineMillis, evenIfFull, section }: Omit<ProposeRequest, 'kind' | 'count'>,
@@ -333,7 +338,10 @@ function encodeDeclared(codec: Codec<unknown>, message: ClientRequest | ClientRe
   return 'piece' in message ? finishFrameBefore(writer, message.piece, message.hasHeadroom) : finishFrame(writer);
 }
 
-/** Decodes a request into views of `frame`. Throws BAD_FRAME for bad bytes, a wrong count or a large entry (N05). */
+/**
+ * Decodes a request. Its byte fields are views of `frame`. Throws BAD_FRAME for malformed bytes, a wrong entry count,
+ * or an entry that is too large (N05).
+ */
 export function decodeRequest(frame: Uint8Array): ClientRequest {
   const { type, head, after } = openClientFrame(frame);
   const request = head.u64();
@@ -362,7 +370,7 @@ export function decodeRequest(frame: Uint8Array): ClientRequest {
   }
 }
 
-/** Decodes a reply into views of the frame. Throws BAD_FRAME for malformed bytes. */
+/** Decodes a reply. Its byte fields are views of `frame`. Throws BAD_FRAME for malformed bytes. */
 export function decodeReply(frame: Uint8Array): ClientReply {
   const { type, head, after } = openClientFrame(frame);
   const request = head.u64();
@@ -385,7 +393,10 @@ function start(type: number, request: number, payloadBytes: number, memory?: Buf
 const { outOfLinePiece, proposeOutOfLine, writeBlob, blobPiece } = FRAME_TYPES;
 const WITH_PIECE: readonly number[] = [outOfLinePiece, proposeOutOfLine, writeBlob, blobPiece];
 
-/** Opens a frame. `after` holds the piece that follows the head, or is null. The piece's checksums are not verified. */
+/**
+ * Splits a frame into its type, its head, and the piece of a blob that follows the head. `after` is `{ piece }`, or
+ * null if the frame has no piece. The piece's checksums are not verified.
+ */
 function openClientFrame(frame: Uint8Array): { type: number; head: ByteReader; after: object | null } {
   const { type, head, batches: piece } = openFrame(frame);
   if (piece.length > 0 !== WITH_PIECE.includes(type)) throw badFrame('a missing or unexpected piece of a blob');
@@ -393,7 +404,7 @@ function openClientFrame(frame: Uint8Array): { type: number; head: ByteReader; a
 }
 
 function parseStatus(bytes: Uint8Array): unknown {
-  if (bytes.length > MAX_STATUS_BYTES) throw badFrame('a status beyond its limit');
+  if (bytes.length > MAX_STATUS_BYTES) throw badFrame('a status that is too large');
   try {
     return JSON.parse(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('utf8'));
   } catch (cause) {

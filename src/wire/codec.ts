@@ -19,16 +19,17 @@ import { ByteWriter } from './byte-writer.ts';
 export interface Codec<Value> {
   /** Throws a RangeError if a number does not fit its field. Patterns and bounds are checked only by the reader. */
   write(writer: ByteWriter, value: Value): void;
-  /** Throws BAD_FRAME for malformed bytes. Byte strings in the value are views of the input. */
+  /** Throws BAD_FRAME for malformed bytes. Byte strings in the value are views of the input, not copies. */
   read(reader: ByteReader): Value;
-  /** Writes one value. `capacityBytes`, by default 256, is the size of the first buffer, which grows as needed. */
+  /** Returns the bytes of one value. The buffer starts with `capacityBytes` (default 256), and grows as needed. */
   encode(value: Value, capacityBytes?: number): Uint8Array;
-  /** Throws BAD_FRAME unless the bytes are exactly one value. */
+  /** Reads one value from `bytes`. Throws BAD_FRAME if the bytes are malformed, or if any are left over. */
   decode(bytes: Uint8Array): Value;
   /** Adds validation: the returned codec's reader throws BAD_FRAME with the text `what` if `isWrong` returns true. */
   refuse(what: string, isWrong: (value: Value) => boolean): Codec<Value>;
   /**
-   * Returns a codec with the same bytes, whose values are converted to another type. `afterRead` may throw BAD_FRAME.
+   * Returns a codec with the same binary format, whose values are converted to another type. `afterRead` may throw
+   * BAD_FRAME.
    */
   convert<Other>(afterRead: (value: Value) => Other, beforeWrite: (other: Other) => Value): Codec<Other>;
 }
@@ -112,7 +113,7 @@ export const rest = custom(
   (writer, value) => writer.raw(value),
 );
 
-/** A `u8` length and text that matches `pattern`, which must allow only ASCII. */
+/** A `u8` length followed by text that matches `pattern`. The pattern must allow only ASCII. */
 export const ascii = (pattern: RegExp): Codec<string> =>
   custom(
     (reader) => reader.ascii(pattern),
@@ -129,7 +130,7 @@ export const prose = (maxBytes: number): Codec<string> =>
     (writer, value) => writer.prose(value, maxBytes),
   );
 
-/** A byte string, preceded by its length in the format `length`. */
+/** A byte string, preceded by its length. The codec `length` encodes that length, for example `u16`. */
 export const bytes = (length: Codec<number>, maxBytes = Infinity): Codec<Uint8Array> =>
   custom(
     (reader) => reader.raw(within(length.read(reader), maxBytes)),
@@ -139,7 +140,7 @@ export const bytes = (length: Codec<number>, maxBytes = Infinity): Codec<Uint8Ar
     },
   );
 
-/** One of `values`, stored as its position in one byte. So add new values only at the end. */
+/** One of `values`, stored as one byte with its index in that array. So add new values only at the end of the array. */
 export const choice = <const Value extends string>(values: readonly Value[]): Codec<Value> =>
   u8
     .refuse('an unknown choice', (position) => position >= values.length)
@@ -177,7 +178,7 @@ export const trailing = <Value, Absent extends null | undefined>(
     },
   );
 
-/** A list, preceded by its length in the format `count`. Each item must take at least one byte. */
+/** A list, preceded by its length, which the codec `count` encodes. Each item must take at least one byte. */
 export const list = <Item>(count: Codec<number>, item: Codec<Item>, maxItems = Infinity): Codec<readonly Item[]> =>
   custom<readonly Item[]>(
     (reader) => {
@@ -222,7 +223,10 @@ export function struct<Fields extends Table>(fields: Fields): Codec<StructOf<Fie
   );
 }
 
-/** One of several kinds of objects, stored as its `kind` in the format `tag`, followed by the fields of that kind. */
+/**
+ * An object of one of several kinds. It is stored as its `kind`, which the codec `tag` encodes, followed by the fields
+ * of that kind.
+ */
 export const union = <Kinds extends Table>(tag: Codec<string | number>, kinds: Kinds): Codec<UnionOf<Kinds>> =>
   custom(
     (reader) => {
@@ -254,7 +258,10 @@ function within(length: number, max: number): number {
   return length;
 }
 
-/** Reads one item of a list. An item of zero bytes is refused, because a short input could then fill the memory. */
+/**
+ * Reads one item of a list. An item of zero bytes is refused: otherwise a short input could declare billions of items,
+ * and exhaust the memory.
+ */
 function readItem<Item>(reader: ByteReader, codec: Codec<Item>): Item {
   const { offset } = reader;
   const item = codec.read(reader);

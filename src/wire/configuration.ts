@@ -1,6 +1,7 @@
 /**
- * Binary format of a cluster configuration: the set of scribes, and the quorum sizes unless they are majorities. During
- * a membership change, a second set follows: the old scribes (outgoing) or the planned scribes (target).
+ * Binary format of a cluster configuration. It holds the set of scribes, and also the quorum sizes if they are not
+ * majorities. During a membership change, a second set follows: the old scribes (outgoing) or the planned scribes
+ * (target).
  *
  *    version 1, without a membership change:  u8 1; a set
  *    version 2, during a membership change:   u8 2; a set; u8 1 = outgoing, 2 = target; second set
@@ -55,7 +56,7 @@ const VOTERS = struct({ scribes: SET, quorums: QUORUMS }).convert<Voters>(
 
 function checkedUrl(url: string): string {
   if (/^[^\p{Cc}\p{Cs}\ufffd]+$/u.test(url) && Buffer.byteLength(url) <= MAX_URL_BYTES) return url;
-  throw badFrame(`the URL of an archive that is not 1 to ${MAX_URL_BYTES} bytes of printable text`);
+  throw badFrame(`the URL of an archive must be 1 to ${MAX_URL_BYTES} bytes of printable text`);
 }
 
 export const ARCHIVE_URL = bytes(u16).convert(
@@ -64,8 +65,8 @@ export const ARCHIVE_URL = bytes(u16).convert(
 );
 
 /**
- * The archive setting. `days` is the retention, where 0 means for ever. The writer throws BAD_FRAME for a setting that
- * would not be read back unchanged.
+ * The archive setting. `days` is the retention period, where 0 means forever. The writer throws BAD_FRAME for a setting
+ * that would not be read back unchanged.
  */
 const ARCHIVE = nullable(
   struct({
@@ -81,10 +82,10 @@ const ARCHIVE = nullable(
       ...(tiering && { tiering }),
     }),
     ({ url, keyId, retentionDays: days, tiering = false }) => {
-      if (typeof tiering !== 'boolean') throw badFrame('a tiering that is neither true nor false');
+      if (typeof tiering !== 'boolean') throw badFrame("an archive's tiering must be true or false");
       if (days !== undefined && !(Number.isInteger(days) && days >= 1 && days <= MAX_RETENTION_DAYS))
-        throw badFrame(`a retention that is not 1 to ${MAX_RETENTION_DAYS} whole days`);
-      if (keyId !== undefined && !KEY_ID_PATTERN.test(keyId)) throw badFrame('a malformed fingerprint of a key');
+        throw badFrame(`an archive's retention must be 1 to ${MAX_RETENTION_DAYS} whole days`);
+      if (keyId !== undefined && !KEY_ID_PATTERN.test(keyId)) throw badFrame('a malformed archive key fingerprint');
       return { url, keyId: keyId ?? null, days: days ?? 0, tiering };
     },
   ),
@@ -120,7 +121,10 @@ function writeConfiguration(writer: ByteWriter, configuration: Configuration): v
   SET.write(writer, second.scribes);
 }
 
-/** Reads a configuration. `mayBeEmpty`: accept an empty list of scribes, which a newly formatted scribe reports. */
+/**
+ * Reads a configuration. If `mayBeEmpty` is true, an empty list of scribes is accepted. A newly formatted scribe
+ * reports such a list.
+ */
 function readConfiguration(reader: ByteReader, mayBeEmpty: boolean): Configuration {
   const version = reader.u8();
   if (version === STABLE_VERSION) return { scribes: (mayBeEmpty ? SET_OR_EMPTY : SET).read(reader) };

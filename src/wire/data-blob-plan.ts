@@ -1,15 +1,15 @@
 /**
  * The format of a plan, which tells a scribe how to assemble a data blob from bytes that its disk already has: commands
  * in the log, and other data blobs. This saves sending those bytes again, and the scribe need not understand them. A
- * plan is a sequence of steps, so plans can be concatenated. Each step begins with a u8 kind:
+ * plan is a sequence of steps without a header, so plans can be concatenated. Each step begins with a u8 kind:
  *
  *    0 literal    u32 length, the bytes
  *    1 command    u64 log index, u32 offset in that entry's command, u32 length
  *    2 data blob  u64 id, u32 offset, u32 length
  *    3 check      u32 length, u32 CRC32C of the last `length` bytes assembled so far
  *
- * The next check step must cover all bytes copied from commands. A wrong index or offset then makes the plan fail,
- * instead of storing wrong bytes.
+ * All bytes that a command step copies must be covered by the next check step. A wrong index or offset then makes the
+ * plan fail, instead of storing wrong bytes.
  */
 import { crc32c } from '../base/addon/addon.ts';
 import type { DataBlobRange } from '../core/types.ts';
@@ -47,8 +47,8 @@ export class DataBlobPlan {
   }
 
   /**
-   * Makes the scribe verify that the data blob so far ends with `bytes`. They must not overlap an earlier check. The
-   * plan stores only their checksum.
+   * Makes the scribe verify that the data blob so far ends with `bytes`. These bytes must not overlap the bytes of an
+   * earlier check. The plan stores only their checksum.
    */
   check(bytes: Uint8Array): void {
     this.#writer.u8(STEP.check);
@@ -94,7 +94,7 @@ export function walkPlan(plan: Uint8Array, visitor: Partial<PlanVisitor> = {}): 
   let uncheckedFrom = Number.POSITIVE_INFINITY;
   const place = (length: number): number => {
     if (length === 0 || size + length > MAX_DATA_BLOB_BYTES)
-      throw badFrame('a step of a plan is empty, or leads beyond the largest data blob');
+      throw badFrame('a step of a plan is empty, or exceeds the maximum size of a data blob');
     size += length;
     return size - length;
   };
@@ -118,7 +118,7 @@ export function walkPlan(plan: Uint8Array, visitor: Partial<PlanVisitor> = {}): 
     } else if (kind === STEP.dataBlob) {
       const copy = readCopy(reader, place);
       visitor.dataBlob?.(copy);
-    } else throw badFrame(`a plan has no step ${kind}`);
+    } else throw badFrame(`a plan has a step of the unknown kind ${kind}`);
   }
   if (size === 0 || uncheckedFrom < size) throw badFrame('a plan is empty, or lacks its last check');
   return size;

@@ -1,20 +1,20 @@
 /**
  * Types, limits and helpers for data blobs. A data blob is a blob (blob.ts) with data that a state machine refers to
- * but does not hold in memory. Its id is the index of the log entry that opened it. It holds either data that a service
- * stored in one operation, or the out-of-line values of a range of log entries. Each out-of-line value begins at a
- * block boundary.
+ * but does not hold in memory. It holds either data that a service stored in one operation, or the out-of-line values
+ * of a range of log entries. Each out-of-line value begins at a block boundary. A data blob is created (opened) by a
+ * log entry, and that entry's index is its id.
  */
 import type { DataBlobRange } from '../core/types.ts';
 import { BLOB_BLOCK_BYTES, type BlockRange, blocksIn, type Pieces } from './blob.ts';
 import { type Codec, list, struct, u32, u64 } from './codec.ts';
 
-/** The most that one data blob holds: 64 MiB. */
+/** The maximum size of one data blob: 64 MiB. */
 export const MAX_DATA_BLOB_BYTES = 64 * 1024 * 1024;
-/** The most data blobs in a cluster. A list of this many, together with a catalog, still fits in one frame. */
+/** The maximum number of data blobs in a cluster. A list of this many, together with a catalog, fits in one frame. */
 export const MAX_DATA_BLOBS = 2 ** 18;
 /**
- * When a service stores a data blob, the state machine must adopt it before this many later data blobs have been
- * opened, or else never. The archive relies on this limit.
+ * A data blob that a service is writing is abandoned if the state machine has not adopted it (made it live) by the time
+ * this many later data blobs have been opened. The archive relies on this limit.
  */
 export const MAX_LATER_DATA_BLOBS = 32;
 
@@ -25,11 +25,11 @@ export const MAX_LATER_DATA_BLOBS = 32;
 export interface DataBlobCatalog {
   /** The catalog describes the state after this log entry. */
   readonly index: number;
-  /** The highest data blob id that the catalog decides about. */
+  /** The highest data blob id that the catalog covers. Data blobs with higher ids must be kept. */
   readonly through: number;
   /** The ids of the data blobs that the state needs. */
   readonly live: readonly number[];
-  /** The ids of the data blobs that later commands may come to need. */
+  /** The ids of the data blobs that the state does not need yet, but that later commands may refer to. */
   readonly open: readonly number[];
 }
 

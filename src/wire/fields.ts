@@ -8,7 +8,7 @@ import { ascii, type Codec, custom, flag, list, prose, struct, u8 } from './code
 
 export const ID_PATTERN = new RegExp(`^[A-Za-z0-9._-]{1,${MAX_ID_LENGTH}}$`);
 
-/** Pattern of a 128-bit id: 32 lower-case hex digits. Clusters, disks and runs of a worker have such ids. */
+/** Pattern of a 128-bit id: 32 lower-case hex digits. Cluster ids, storage uuids and incarnations have this form. */
 export const HEX_128 = /^[0-9a-f]{32}$/;
 
 /** Pattern of a valid address: `host:port`, at most 255 characters. An IPv6 host must be in brackets. */
@@ -40,7 +40,7 @@ export const ENTRY_ID = custom<EntryId>(
   (reader) => {
     const index = reader.u64();
     const term = reader.u64();
-    if ((index === 0) !== (term === 0)) throw badFrame('an index and a term of which only one is 0');
+    if ((index === 0) !== (term === 0)) throw badFrame('an index and its term must be both 0 or both positive');
     return { index, term };
   },
   (writer, { index, term }) => {

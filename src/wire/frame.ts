@@ -7,8 +7,8 @@
  * (blob.ts). Most formats are declared with codec.ts. Decoders treat all input as untrusted.
  *
  * A frame carries one message. It consists of a 24-byte header and a head with the message fields. In some messages,
- * batches of log entries follow, or a piece of a blob. The frame checksum covers the header and the head. What follows
- * has its own checksums, so every byte is protected (N04), and sending a batch needs no new checksum.
+ * a payload follows: batches of log entries, or a piece of a blob. The frame checksum covers the header and the head.
+ * The payload has its own checksums, so every byte is protected (N04), and sending a batch needs no new checksum.
  *
  *    0 u32 CRC32C of bytes [4, headBytes)
  *    4 u32 headBytes: length of header and head
@@ -31,7 +31,7 @@ const FRAME_BYTES_OFFSET = 12;
 const SUBLOG_OFFSET = 16;
 const NO_BYTES = Buffer.alloc(0);
 
-/** Number of each frame type. Never reuse the number of a removed type. */
+/** The number that identifies each frame type on the wire. Never reuse the number of a removed type. */
 export const FRAME_TYPES = {
   hello: 1,
   welcome: 2,
@@ -143,7 +143,7 @@ export interface OpenFrame {
 
 /**
  * Starts a frame, and returns a writer for the message's fields. The writer uses `memory` if it is given, or else a new
- * buffer with room for `headCapacity` and `batchBytes`.
+ * buffer with room for the header, `headCapacity` bytes of fields and `batchBytes` bytes of batches.
  */
 export function startFrame(type: number, headCapacity: number, batchBytes = 0, memory?: Buffer): ByteWriter {
   const writer = new ByteWriter(memory ?? FRAME_HEADER_BYTES + headCapacity + batchBytes);
@@ -191,12 +191,12 @@ export function openFrame(frame: Uint8Array): OpenFrame {
   const headBytes = u32At(frame, HEAD_BYTES_OFFSET);
   if (headBytes < FRAME_HEADER_BYTES || headBytes > frame.length) throw badFrame('its head length is out of range');
   if (crc32c(frame, HEAD_BYTES_OFFSET, headBytes) !== u32At(frame, 0)) throw badFrame('its checksum does not match');
-  const type = u32At(frame, TYPE_OFFSET); // with the flags and the reserved bits above it
+  const type = u32At(frame, TYPE_OFFSET); // the upper three bytes are the flags and the reserved field
   if (type > 0xff) throw badFrame('reserved bits are set');
   if (u32At(frame, FRAME_BYTES_OFFSET) !== frame.length)
     throw badFrame('its length differs from the length in its header');
   if (u32At(frame, SUBLOG_OFFSET) !== 0 || u32At(frame, SUBLOG_OFFSET + 4) !== 0)
-    throw badFrame('a sublog this build does not serve');
+    throw badFrame('it names a sublog that this version does not support');
   return {
     type,
     head: new ByteReader(frame, FRAME_HEADER_BYTES, headBytes),
@@ -205,8 +205,9 @@ export function openFrame(frame: Uint8Array): OpenFrame {
 }
 
 /**
- * Number of unused bytes in front of an encoded log batch. A leader writes a message header there, so that it can send
- * both without a copy. Only the first message may do so: a second header could overwrite the first before it is sent.
+ * Number of unused bytes in front of an encoded log batch. A leader writes a frame's header and head there, so that it
+ * can send the batch without copying it. Only one frame per batch may use this space: a second frame could overwrite
+ * the header of the first before the first is sent.
  */
 export const FRAME_HEADROOM_BYTES = 128;
 

@@ -1,6 +1,7 @@
 /**
- * Handshake of a link: one side sends Hello, the other answers Welcome or Refusal. It checks the cluster, the identity
- * and the protocol version (N06). The layout of these three frames never changes.
+ * The handshake that opens a link: the dialler sends a Hello, and the acceptor answers with a Welcome or a Refusal. The
+ * handshake checks the cluster id, the identity and the protocol version (N06). These three frames are sent before a
+ * version is agreed on, so their layout must never change.
  */
 
 import { type ErrorCode, ScriptoriumError } from '../base/errors.ts';
@@ -35,7 +36,7 @@ const IDENTITY = struct({
   role: choice(['scribe', 'worker', 'client']),
   /** Readable name: the id of the scribe, worker or client. */
   id: ID,
-  /** Unique key of 32 hex digits: the storage uuid of a scribe, or a random number of a worker or client. */
+  /** Unique key of 32 hex digits. A scribe uses its storage uuid, and a worker or client uses a random number. */
   key: UUID,
   /** `host:port` at which this side accepts connections, or null if it accepts no connections. */
   address: nullable(SERVER_ADDRESS),
@@ -89,29 +90,32 @@ export function answerHello(message: Hello, clusterId: string, identity: LinkIde
   const protocol = commonProtocol(message, WINDOW);
   if (protocol === null) {
     const theirs = `${message.protocolMin} to ${message.protocolMax}`;
-    return refusal('WRONG_PROTOCOL', `you speak protocol ${theirs}, this side ${PROTOCOL_MIN} to ${PROTOCOL_MAX}`);
+    return refusal(
+      'WRONG_PROTOCOL',
+      `you speak protocol ${theirs}, but this side speaks ${PROTOCOL_MIN} to ${PROTOCOL_MAX}`,
+    );
   }
   const anyCluster = message.identity.role === 'client' && message.clusterId === ANY_CLUSTER;
   if (message.clusterId !== clusterId && !anyCluster) {
-    return refusal('WRONG_CLUSTER', `you belong to cluster ${message.clusterId}, this side to ${clusterId}`);
+    return refusal(
+      'WRONG_CLUSTER',
+      `you belong to cluster ${message.clusterId}, but this side belongs to ${clusterId}`,
+    );
   }
   if (message.identity.key === identity.key) return refusal('HANDSHAKE_FAILED', 'a link to oneself');
   return { kind: 'welcome', protocol, clusterId, identity };
 }
 
-/**
- * Checks the answer to the Hello that this side has `sent`. Returns the Welcome, or throws if the link must not be
- * used.
- */
+/** Checks the answer to the Hello `sent`. Returns the Welcome, or throws if the link must not be used. */
 export function acceptAnswer(sent: Hello, answer: Hello | Welcome | Refusal): Welcome {
   if (answer.kind === 'refusal') throw new ScriptoriumError(answer.code, `refused: ${answer.message}`);
   if (answer.kind === 'hello') throw badFrame('a Hello in answer to a Hello');
   if (answer.protocol < sent.protocolMin || answer.protocol > sent.protocolMax) {
-    throw new ScriptoriumError('WRONG_PROTOCOL', `the other side chose protocol ${answer.protocol}`);
+    throw new ScriptoriumError('WRONG_PROTOCOL', `the other side chose the unsupported protocol ${answer.protocol}`);
   }
   const anyCluster = sent.identity.role === 'client' && sent.clusterId === ANY_CLUSTER;
   if (answer.clusterId !== sent.clusterId && !anyCluster) {
-    const message = `the other side belongs to cluster ${answer.clusterId}, this side to ${sent.clusterId}`;
+    const message = `the other side belongs to cluster ${answer.clusterId}, but this side belongs to ${sent.clusterId}`;
     throw new ScriptoriumError('WRONG_CLUSTER', message);
   }
   if (answer.identity.key === sent.identity.key) throw new ScriptoriumError('HANDSHAKE_FAILED', 'a link to oneself');

@@ -29,7 +29,7 @@ const WHOLE_MILLIS = u64.convert(Number, (millis) => Math.floor(Math.max(0, mill
 
 /** A candidate asks for votes in a new term (R2), so the last entry of its log must have a lower term. */
 const candidacy = <Vote extends Candidacy>(vote: Codec<Vote>): Codec<Vote> =>
-  vote.refuse('a candidate whose log is not older than the term it asks for', ({ term, tail }) => tail.term >= term);
+  vote.refuse("a vote request whose term is not above its last entry's term", ({ term, tail }) => tail.term >= term);
 
 const PROBE_REPLY = struct({
   round: u64,
@@ -44,8 +44,8 @@ const PROBE_REPLY = struct({
 });
 
 /**
- * The messages whose format is declared in HEADS. Appends and their replies are on the hot path, and are encoded by
- * hand.
+ * The messages whose format is declared in HEADS. Appends and their replies are excluded: they are on the hot path, so
+ * they are encoded by hand.
  */
 type Declared = Exclude<Message, Append | AppendReply>;
 
@@ -108,7 +108,7 @@ function readAppend(head: ByteReader, batches: readonly Batch[]): Append {
     batches,
   };
   const end = checkAdjacent(message.prev, batches);
-  if (end.term > message.term) throw badFrame('an entry from a later term than its leader');
+  if (end.term > message.term) throw badFrame("an entry whose term is later than the leader's term");
   return message;
 }
 
@@ -138,7 +138,7 @@ function readMessage(type: number, head: ByteReader, batches: readonly Batch[]):
   if (type === FRAME_TYPES.appendReply) return readAppendReply(head);
   const message = readHead(HEADS, 'message between peers', type, head);
   if (message.kind !== 'readReply') return message;
-  if (message.outcome !== 'entries' && batches.length > 0) throw badFrame('entries in an answer that has none');
+  if (message.outcome !== 'entries' && batches.length > 0) throw badFrame('entries in the reply to a failed read');
   checkAdjacent(null, batches);
   return Object.assign(message, { batches });
 }
@@ -155,7 +155,10 @@ export function framesBatches(frame: Uint8Array): boolean {
   return type === FRAME_TYPES.append || type === FRAME_TYPES.readReply;
 }
 
-/** Encodes a message as a frame. A single batch is not copied if the memory before it is free for the frame header. */
+/**
+ * Encodes a message as a frame. If the message has exactly one batch, and the memory in front of the batch is free, the
+ * frame is built in place without copying the batch.
+ */
 export function encodeMessage(message: Message): Uint8Array {
   const batches = carriesBatches(message) ? message.batches : NO_BATCHES;
   let batchBytes = 0;
@@ -177,6 +180,6 @@ export function decodeMessage(frame: Uint8Array): Message {
   const batches = batchBytes.length === 0 ? NO_BATCHES : decodeBatches(batchBytes);
   const message = readMessage(type, head, batches);
   head.end();
-  if (batches.length > 0 && !carriesBatches(message)) throw badFrame('batches behind a message that has none');
+  if (batches.length > 0 && !carriesBatches(message)) throw badFrame('batches after a message that must have none');
   return message;
 }

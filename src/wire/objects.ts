@@ -15,8 +15,8 @@ export type ObjectId = string;
 export type ObjectKind = Descriptor['kind'];
 
 /**
- * The number of blocks, the size and the digest of an object. `digest` is the SHA-256 of the SHA-256s of all blocks, as
- * 64 hex digits.
+ * The number of blocks, the size and the digest of an object. To compute `digest`, each block is hashed with SHA-256,
+ * and the concatenated hashes are hashed again. The result is written as 64 hex digits.
  */
 export type Totals = Pick<Snapshot, 'blocks' | 'bytes' | 'digest'>;
 
@@ -38,13 +38,13 @@ const FIELDS = struct({
 export const DESCRIPTOR = tagged(VERSION, FIELDS, 'an object of another version');
 export type Descriptor = ValueOf<typeof DESCRIPTOR>;
 
-/** A worker's record that it has restored the state from a snapshot. A later record replaces an earlier record. */
+/** A worker's confirmation that it has restored a snapshot successfully. A newer confirmation replaces an older one. */
 export const VERIFICATION = struct({
   /** Milliseconds since 1970. */
   verifiedMillis: u64,
   /**
-   * A scribe drops the log entries that the snapshot covers only after `bytes` of newer log have followed, or after the
-   * snapshot is `millis` old.
+   * When a scribe may drop the log entries that the snapshot covers: once the log has grown by `bytes` since the
+   * snapshot, or once the snapshot is `millis` old.
    */
   retention: struct({ bytes: u64, millis: u64 }),
 });

@@ -90,13 +90,14 @@ export function whyTooNew(protocol: number, message: Message | ClientRequest | C
   if (protocol >= PROTOCOL_MAX) return null;
   const needed = protocolOf(message);
   if (needed <= protocol) return null;
-  const why = `this ${message.kind} needs protocol ${needed}, the link has ${protocol}: upgrade the older side`;
+  const why = `this ${message.kind} needs protocol ${needed}, but the link uses ${protocol}; upgrade the older side`;
   return new ScriptoriumError('WRONG_PROTOCOL', why);
 }
 
 /**
  * Downgrades log entries for a reader, such as a change feed, that speaks an older protocol version. Such a reader
- * needs only the members of a configuration, so newer fields are removed, and a restore mark becomes a plain no-op.
+ * needs only the members of a configuration, so newer fields are removed. A restore mark, which is the no-op that ends
+ * a restore, becomes a plain no-op.
  * Never use this for a server, whose log must be identical to the logs of the other servers.
  */
 export function entriesIn(protocol: number, reply: ReadReply): ReadReply {

@@ -1,8 +1,8 @@
 /**
  * A read token lets a client read ranges of data blobs directly from a scribe, so that the data need not pass through a
- * worker. A worker creates the token. It holds the ranges, and for each scribe a message authentication code (MAC) of
- * the ranges under that scribe's key. The scribe checks the MAC, and replies with one piece (blob.ts) that holds the
- * blocks of all ranges.
+ * worker. A worker creates the token. The token lists the ranges, and for each scribe a message authentication code
+ * (MAC) of the ranges, computed with that scribe's key. The scribe checks its MAC, and replies with a single piece (see
+ * blob.ts) that contains the blob blocks of all the ranges.
  */
 import { createHmac } from 'node:crypto';
 import { MAX_SCRIBES } from '../core/limits.ts';
@@ -25,9 +25,9 @@ export const RANGES: Codec<readonly DataBlobRange[]> = list(u16, DATA_BLOB_RANGE
   'ranges beyond the limits of a read token',
   (ranges) => !fitsReadToken(ranges),
 );
-export const MAC = bytes(u8).refuse('a MAC of another length', ({ length }) => length !== MAC_BYTES);
+export const MAC = bytes(u8).refuse('a MAC of the wrong length', ({ length }) => length !== MAC_BYTES);
 
-/** A token may list twice MAX_SCRIBES, because a membership change involves both the old and the new scribes. */
+/** A token may list up to 2 * MAX_SCRIBES scribes, because a membership change involves both old and new scribes. */
 export const READ_TOKEN = struct({
   ranges: RANGES,
   scribes: list(u8, struct({ address: ADDRESS, mac: MAC }), 2 * MAX_SCRIBES),

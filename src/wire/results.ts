@@ -16,9 +16,9 @@ import { ByteWriter } from './byte-writer.ts';
 export interface CommandResult {
   readonly failed: boolean;
   readonly bytes: Uint8Array;
-  /** Set in the first result of a call that took effect earlier: the first log index of that call. */
+  /** Set only in the first result of a repeated call: the log index at which the call originally took effect. */
   readonly repeatedFrom?: number;
-  /** True if the command was not applied, because its session was forgotten. */
+  /** True if the command was not applied, because its session had expired. */
   readonly isExpired?: boolean;
 }
 
@@ -47,7 +47,7 @@ export const emptyResults = (count: number): Uint8Array => Buffer.alloc(count * 
 const sizeOf = ({ bytes, repeatedFrom }: CommandResult): number =>
   bytes.length + (repeatedFrom === undefined ? 0 : INDEX_BYTES);
 
-/** Decodes `count` results as views of `section`. Throws BAD_FRAME if the section holds a different number. */
+/** Decodes `count` results as views of `section`. Throws BAD_FRAME if the section holds more or fewer results. */
 export function decodeResults(section: Uint8Array, count: number): CommandResult[] {
   if (count * HEADER_BYTES > section.length) throw badFrame('fewer results than commands');
   const results: CommandResult[] = [];
@@ -80,7 +80,7 @@ export class ResultReader {
     return this.#offset === this.#section.length;
   }
 
-  /** The bytes of the next result, as a view. Throws BAD_FRAME. */
+  /** Returns the bytes of the next result, as a view. Throws BAD_FRAME if the result is malformed. */
   next(): Uint8Array {
     const start = this.#offset;
     this.#offset = endOfResult(this.#section, start);
@@ -90,7 +90,7 @@ export class ResultReader {
     this.failed = this.isExpired || (status & RESULT_STATUS.failed) !== 0;
     this.repeatedFrom = null;
     if ((status & RESULT_STATUS.repeated) === 0) return bytes;
-    if (bytes.length < INDEX_BYTES) throw badFrame('a repeated result without its index');
+    if (bytes.length < INDEX_BYTES) throw badFrame('the result of a repeated call has no log index');
     this.repeatedFrom = new ByteReader(bytes).u64();
     return bytes.subarray(INDEX_BYTES);
   }
@@ -99,9 +99,9 @@ export class ResultReader {
 function endOfResult(section: Uint8Array, offset: number): number {
   const payloadAt = offset + HEADER_BYTES;
   if (payloadAt > section.length || section[offset]! > RESULT_STATUS.expired)
-    throw badFrame('a result without a whole header');
+    throw badFrame('the header of a result is incomplete or invalid');
   const length = u32At(section, offset + 1);
-  if (length > section.length - payloadAt) throw badFrame('a result leads past the end of its section');
+  if (length > section.length - payloadAt) throw badFrame('a result extends past the end of its section');
   return payloadAt + length;
 }
 
@@ -118,7 +118,10 @@ export function fitResults(section: Uint8Array, count: number, maxBytes: number)
   );
 }
 
-/** Replaces each result above `maxBytes` by a failure without error text. Returns `section` itself if it has none. */
+/**
+ * Replaces each result that is larger than `maxBytes` by a failure without error text. Returns `section` itself if no
+ * result is that large.
+ */
 export function withoutLargeResults(section: Uint8Array, count: number, maxBytes: number): Uint8Array {
   for (let start = 0, end = 0; start < section.length; start = end) {
     end = endOfResult(section, start);

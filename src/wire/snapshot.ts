@@ -8,12 +8,12 @@ import { ENTRY_ID, HASH, MACHINE_CODE } from './fields.ts';
 /** Maximum size of one block of a snapshot in bytes. */
 export const SNAPSHOT_BLOCK_BYTES = 256 * 1024;
 
-/** Maximum number of requests for blocks that one link to a scribe may have unanswered. */
+/** Maximum number of unanswered requests for blocks on one link to a scribe. */
 export const MAX_BLOCK_REQUESTS = 32;
 
 /** The manifest of a snapshot: which log entries it replaces, and the size and digest of its content. */
 export interface Snapshot extends SnapshotBase {
-  /** Name of the state machine that made it, as in `status`. */
+  /** Name of the state machine that made the snapshot, as `status` shows it. */
   readonly machine: string;
   /**
    * The code that made the snapshot, and the only code that may continue from it. Null if no code upgrade was logged.
@@ -41,10 +41,10 @@ const FIELDS = struct({
   digest: HASH,
 });
 
-/** The codec of a manifest. The reader refuses a manifest whose fields contradict each other (N20). */
+/** The codec of a manifest. Decoding fails if the fields contradict each other (N20). */
 export const MANIFEST: Codec<Snapshot> = tagged(VERSION, FIELDS, 'a snapshot of another version')
   .refuse(
-    'a snapshot of entries that it cannot have',
+    'a snapshot that covers no entry, or whose configuration is later than its last entry',
     (it) => it.id.index === 0 || it.configuration.id.index > it.id.index,
   )
   .refuse('a snapshot with more bytes than its blocks can hold', (it) => it.bytes > it.blocks * SNAPSHOT_BLOCK_BYTES);

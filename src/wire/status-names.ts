@@ -37,8 +37,8 @@ function translate(reply: ClientReply, from: Naming, to: Naming): ClientReply {
   return { ...reply, status };
 }
 
-/** Returns the reply as a server must send it. A reply that is no status is returned as it is. */
+/** Returns a reply with the field names of the wire format. A reply other than a status is returned unchanged. */
 export const withWireStatusNames = (reply: ClientReply): ClientReply => translate(reply, 'code', 'wire');
 
-/** Returns a received reply with the field names that the code uses. A reply that is no status is returned as it is. */
+/** Returns a reply with the field names that the code uses. A reply other than a status is returned unchanged. */
 export const withCodeStatusNames = (reply: ClientReply): ClientReply => translate(reply, 'wire', 'code');

@@ -1,7 +1,7 @@
 /**
  * The format in which an error thrown by a state machine reaches the caller. It is the error's text in UTF-8. If the
- * error has a `code`, the byte 0xff and that code as JSON follow. The bytes must be the same on every worker, so they
- * never include a stack trace or a file path.
+ * error has a `code`, the text is followed by the byte 0xff and the code as JSON. The bytes must be the same on every
+ * worker, so they never include a stack trace or a file path.
  */
 import { ScriptoriumError } from '../base/errors.ts';
 
@@ -41,8 +41,8 @@ export const encodeThrown = (text: string, code: ThrownCode | undefined): Uint8A
     : Buffer.concat([Buffer.from(text), Uint8Array.of(SEPARATOR), Buffer.from(JSON.stringify(code))]);
 
 /**
- * Returns the `cause` for a COMMAND_FAILED error, which carries the state machine's own error code. That code must not
- * become the outer error's `code`, because the client acts on that field, for example by retrying.
+ * Returns the `cause` for a COMMAND_FAILED error. The cause carries the state machine's own error code. That code must
+ * not replace COMMAND_FAILED in the outer error, because the client acts on the outer `code`, for example by retrying.
  */
 export const causeOf = (text: string, code: ThrownCode | undefined): Error | undefined =>
   code === undefined ? undefined : Object.assign(new Error(text), { code });

@@ -83,7 +83,7 @@ test('bench and tune refuse a disk that they might fill, and write nothing to it
   if (!mountMemory(context, small, 2 ** 20)) return;
   for (const command of ['bench', 'tune']) {
     const { stderr } = await scriptorium(command, '--dir', small, '--allow-buffered');
-    assert.match(stderr, /^scriptorium: NO_SPACE: .* less than 3 GiB free: nothing was measured/m);
+    assert.match(stderr, /^scriptorium: NO_SPACE: .* less than 3 GiB free, so nothing was measured/m);
   }
   assert.deepEqual(readdirSync(small), []);
 });

@@ -107,7 +107,7 @@ describe('directories', () => {
     const file = join(cluster, 'cluster.json');
     const { code, stderr } = await scriptorium('init', '--cluster', file, '--only', 'z', '--dir', join(folder, 'z'));
     assert.equal(code, 2);
-    assert.match(stderr, /scribe z is not in the cluster file; it has a, b/);
+    assert.match(stderr, /scribe z is not in the cluster file, which lists a, b/);
   });
 
   test('scribe, inspect and verify exit with 3 on a directory that is not formatted', async () => {

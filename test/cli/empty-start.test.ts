@@ -52,7 +52,7 @@ test("a new cluster does not start empty beside another cluster's archive", { ti
   });
 
   await context.test('an archive store that fails is not taken for empty', async () => {
-    assert.match(`${await whyNotEmptyStart(secret, [])}`, /does not tell/);
+    assert.match(`${await whyNotEmptyStart(secret, [])}`, /cannot be checked for an earlier cluster/);
   });
 
   await context.test('an unused archive store allows an empty start', async () => {

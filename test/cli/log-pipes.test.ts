@@ -42,7 +42,7 @@ for (const [what, format, input, code] of [
     const local = new LocalLogs();
     await assert.rejects(appendInput(Readable.from([Buffer.from(input)]), format, local.logs.log('a')), {
       code,
-      message: /appended the first 1 record, and no later one$/,
+      message: /appended the first 1 record, but no later one$/,
     });
     assert.deepEqual((await stored(local)).map(String), ['ok']);
   });

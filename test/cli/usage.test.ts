@@ -79,20 +79,20 @@ describe('usage', () => {
     [
       'faults on a cluster that is not a fleet',
       ['stress', '--cluster', 'f', '--faults', 'kill-all'],
-      /is not of a fleet/,
+      /not belong to a fleet/,
     ],
-    ['a reboot without a fleet', ['stress', '--allow-reboot'], /^--allow-reboot needs the --cluster of a fleet/],
+    ['a reboot without a fleet', ['stress', '--allow-reboot'], /^--allow-reboot requires --cluster to name a fleet/],
     ['an argument too many', ['status', 'now'], /^too many arguments.*$/],
     ['a settings file that is not there', ['dev', '--config', '/nowhere.toml'], /^cannot read .*nowhere\.toml.*$/],
     ['init without scribes', ['init', '--dir', 'DIR/none'], /^init needs --scribe/],
     ['two scribes of one name', ['init', '--dir', 'DIR/none', '--scribe', 'a=h:1,a=h:2'], /^.*same scribeId, a$/],
     ['a scribe without a directory', ['scribe'], /^--dir is needed$/],
-    ['a worker without a cluster', ['worker', '--id', 'w', '--listen', '127.0.0.1:1'], /^--cluster is needed/],
-    ['Redis users without an engine', ['worker', '--id', 'w', '--redis-users', 'f'], /^--redis-users needs --engine/],
+    ['a worker without a cluster', ['worker', '--id', 'w', '--listen', '127.0.0.1:1'], /^--cluster is required/],
+    ['Redis users without an engine', ['worker', '--id', 'w', '--redis-users', 'f'], /^--redis-users requires --engine/],
     [
       'a worker on port 0',
       ['worker', '--cluster', 'f', '--id', 'w', '--listen', '127.0.0.1:0'],
-      /^--listen needs a fixed port/,
+      /^--listen must have a fixed port/,
     ],
     [
       'a directory whose parent does not exist',
@@ -140,12 +140,12 @@ describe('usage', () => {
     [
       'a load whose batches are too large for the log',
       ['bench', '--batch', '10000', '--value-bytes', '1000'],
-      /^--batch with --value-bytes: a batch takes \d+ bytes, the bound is \d+; split it$/,
+      /^--batch with --value-bytes: a batch takes \d+ bytes; the limit is \d+; split it$/,
     ],
     [
       '--redis without the key-value workload',
       ['bench', '--redis', '127.0.0.1:6379'],
-      /^--redis goes with --workload kv$/,
+      /^--redis requires --workload kv$/,
     ],
     ['an entropy above 1', ['bench', '--entropy', '1.5'], /^--entropy: "1\.5" is not a number from 0 to 1$/],
     [
@@ -158,16 +158,16 @@ describe('usage', () => {
       ['tune', '--target', 'p98<2ms'],
       /^--target: "p98<2ms" is not max-throughput, or p50, p90, p99 or p99\.9 with a time, like p99<2ms$/,
     ],
-    ['members quorums without quorums', ['members', 'quorums'], /^--commit-quorum with --vote-quorum is needed/],
+    ['members quorums without quorums', ['members', 'quorums'], /^give either --commit-quorum with --vote-quorum/],
     [
       'a vote quorum without a commit quorum',
       ['members', 'add', '--non-voter', 'h:1', '--vote-quorum', '3'],
-      /^--commit-quorum and --vote-quorum go together$/,
+      /^--commit-quorum and --vote-quorum must be given together$/,
     ],
     [
       'quorum sizes together with --majorities',
       ['members', 'quorums', '--commit-quorum', '2', '--vote-quorum', '3', '--majorities'],
-      /^--majorities does not go with numbers$/,
+      /^--majorities cannot be combined with --commit-quorum and --vote-quorum$/,
     ],
     [
       'a vote quorum and a commit quorum that need not overlap',
@@ -178,7 +178,7 @@ describe('usage', () => {
     [
       '--join without an id',
       ['scribe', '--dir', 'DIR/none', '--join', 'cluster.json'],
-      /^--join and --id go together$/,
+      /^--join and --id must be given together$/,
     ],
     ['verify without a directory or a cluster', ['verify'], /^--dir or --cluster is needed$/],
   ];

@@ -50,7 +50,7 @@ const refused: readonly (readonly [string, WorkerTiming, RegExp])[] = [
   [
     'an election timeout below the minimum',
     { electionTimeoutMillis: 99 },
-    /electionTimeoutMillis is a whole number from 100 to 60000/,
+    /electionTimeoutMillis must be a whole number from 100 to 60000/,
   ],
   [
     'an election timeout above the maximum',
@@ -63,7 +63,7 @@ const refused: readonly (readonly [string, WorkerTiming, RegExp])[] = [
     { heartbeatMillis: 101 },
     /at most a third of electionTimeoutMillis \(300\)/,
   ],
-  ['a heartbeat interval of zero', { heartbeatMillis: 0 }, /heartbeatMillis is a whole number from 10 to 20000/],
+  ['a heartbeat interval of zero', { heartbeatMillis: 0 }, /heartbeatMillis must be a whole number from 10 to 20000/],
   [
     'a lease that ends between heartbeats',
     { electionTimeoutMillis: 2000, leaseMillis: 300 },

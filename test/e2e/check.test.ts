@@ -320,7 +320,7 @@ test('O06 P31: an operator can follow an outage in the logs, in `status` and at 
       await cluster.leader([leader]);
       await write(cluster);
       await outage.hears('scribe lost', 2);
-      await outage.hears('leads: the leader before was lost', 1);
+      await outage.hears('leads: the previous leader was lost', 1);
       await cluster.startScribe('c');
       await cluster.startWorker(leader);
       await outage.hears('scribe back', 2);

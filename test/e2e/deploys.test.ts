@@ -67,7 +67,10 @@ test('a deploy is refused if the new code does not restore its own snapshot corr
   const cluster = await startCluster(context);
   await buy(await cluster.start(0, release(10)));
   const worker = await cluster.start(0, release(1, SAVING.lossy));
-  assert.match(await refusalOf(worker), /restored from its own snapshot, it has another `digest`.*nothing has changed/);
+  assert.match(
+    await refusalOf(worker),
+    /after restoring its own snapshot, it has a different `digest`.*nothing has changed/,
+  );
   assert.equal(await buy(worker), '20');
 });
 

@@ -129,7 +129,7 @@ describe('the members of a running cluster', () => {
         '--dir',
         lost.directory,
       ];
-      await assertRefused(again, { exit: 1, code: 'CHANGE_REFUSED', reason: /--join.* members replace --id b/ });
+      await assertRefused(again, { exit: 1, code: 'CHANGE_REFUSED', reason: /--join.* `members replace --id b`/ });
       assert.ok(!existsSync(lost.directory));
     }));
 
@@ -161,7 +161,11 @@ describe('the members of a running cluster', () => {
       await cluster.startScribe('c');
       const add = ['members', 'add', '--cluster', clusterFile, '--non-voter'];
       await context.test('`members add` refuses a disk that has voted before', async () => {
-        await assertRefused([...add, c.address], { exit: 3, code: 'NOT_EMPTY', reason: /start it on a blank one/ });
+        await assertRefused([...add, c.address], {
+          exit: 3,
+          code: 'NOT_EMPTY',
+          reason: /start it on a blank directory/,
+        });
       });
       await context.test("`members add` refuses a worker's address", async () => {
         await assertRefused([...add, cluster.workers[0]!.address], {

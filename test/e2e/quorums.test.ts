@@ -50,7 +50,7 @@ describe('quorums that are not majorities', () => {
         await assertRefused([...change, '--commit-quorum', '1', '--vote-quorum', '2'], {
           exit: 1,
           code: 'CHANGE_REFUSED',
-          reason: /takes a vote quorum of at least 3$/,
+          reason: /use a vote quorum of at least 3$/,
         });
       });
       await context.test('overlapping quorums are accepted', async () => {
@@ -64,7 +64,7 @@ describe('quorums that are not majorities', () => {
         await assertRefused(remove, {
           exit: 1,
           code: 'CHANGE_REFUSED',
-          reason: /were chosen for 3 scribes: say .* for 2, /,
+          reason: /were chosen for 3 scribes: specify the quorums for 2 scribes /,
         });
         await members(cluster, 'quorums', ...ONE_OF_THREE); // asked twice
         const fewer = await members(cluster, 'remove', '--id', 'c', '--commit-quorum', '1', '--vote-quorum', '2');

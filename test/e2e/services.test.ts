@@ -68,7 +68,7 @@ test('a service whose hook has failed returns no stale answer, and `check` repor
     assert.match(worker.status().alarms?.[0]?.detail ?? '', fault);
   }
   const { alarms } = await checkCluster({ ...rig.contacts, workers: [worker.address] });
-  assert.equal(alarms.find(({ code }) => code === 'failed-service')?.message, 'the service cache fails');
+  assert.equal(alarms.find(({ code }) => code === 'failed-service')?.message, 'the service cache is failing');
   assert.equal(worker.metrics.restarts, 0);
 });
 

@@ -115,7 +115,8 @@ test('a worker reports that it is restoring a snapshot as the reason why it is n
     await cluster.process('w1').killHard();
     rmSync(go);
     await cluster.startWorker('w1');
-    const saysRestoring = /^NO_LEADER: this worker is restoring the snapshot up to entry \d+: (\S+ \S+) of \1 are read/;
+    const saysRestoring =
+      /^NO_LEADER: this worker is restoring the snapshot up to entry \d+: (\S+ \S+) of \1 have been read/;
     await until('the worker to say what it does', async () =>
       saysRestoring.test((await cluster.workerStatus('w1'))?.notReady ?? '') ? true : undefined,
     );

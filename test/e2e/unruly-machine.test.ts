@@ -81,7 +81,7 @@ describe('a state machine', () => {
       const [worker] = cluster.workers;
       const from = ['worker', '--cluster', cluster.clusterFile, '--id', 'w1', '--listen', worker!.address];
       const module = join(import.meta.dirname, 'refusals.js');
-      const reason = /refusals\.js cannot be loaded: it has no state machine factory/;
+      const reason = /refusals\.js cannot be loaded: it exports no state machine/;
       await assertRefused([...from, '--machine', module], { exit: 2, code: 'BAD_OPTION', reason });
       const absent = join(cluster.directory, 'absent.js');
       const missing = /there is no file .*absent\.js/;

@@ -38,7 +38,7 @@ test('P31 R26: `unsafe-recover` makes a new cluster from the last of three scrib
         const said = String(await redis.call('SET', 'key:0', 'late'));
         return said.includes('UNKNOWN') ? undefined : said;
       });
-      assert.match(refusal, /CLUSTERDOWN no quorum: only 1 of 3 scribes are reached, not b at .*, c at /);
+      assert.match(refusal, /CLUSTERDOWN no quorum: only 1 of 3 scribes can be reached; restart b at .*, c at /);
       redis.close();
       const late = client.propose(new Uint8Array(1), { deadlineMillis: 500 });
       await assert.rejects(late, { code: 'NO_QUORUM', outcome: 'not-executed' });
@@ -67,11 +67,11 @@ test('P31 R26: `unsafe-recover` makes a new cluster from the last of three scrib
     const into = join(cluster.directory, 'recovered');
     const confirmed = [...from, '--into', into, '--confirm-cluster', clusterId];
     await context.test('nothing is written unless both the cluster and the plan are confirmed', async () => {
-      await assertRefused(confirmed, { exit: 2, code: 'BAD_OPTION', reason: /go together/ });
+      await assertRefused(confirmed, { exit: 2, code: 'BAD_OPTION', reason: /must be given together/ });
       const wrongPlan = [...confirmed, '--confirm-plan', '0'.repeat(12)];
       await assertRefused(wrongPlan, { exit: 2, code: 'BAD_OPTION', reason: /different from what was confirmed/ });
       const wrongCluster = [...from, '--into', into, '--confirm-cluster', '0'.repeat(32)];
-      const reason = /are of cluster/;
+      const reason = /belong to cluster/;
       await assertRefused([...wrongCluster, '--confirm-plan', plan.confirmation], {
         exit: 2,
         code: 'BAD_OPTION',

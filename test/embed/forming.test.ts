@@ -99,9 +99,9 @@ test('a node refuses a wrong setting at once, with an error that names the optio
     [{ secret: undefined, peers: [], listen: '0.0.0.0:1' }, /^secret: it is needed for 0\.0\.0\.0/],
     [{ secret: 'password' }, /^secret: it has 8 bytes/],
     [{ secret: [secret] }, /^secret: it is neither/],
-    [{ address: '0.0.0.0:1' }, /^address: nobody can call/],
-    [{ address: undefined }, /^peers: .*say with address/],
-    [{ address: peers[0]!.replace('127.0.0.1', 'localhost') }, /^peers: .*are one address/],
+    [{ address: '0.0.0.0:1' }, /^address: other servers cannot connect to/],
+    [{ address: undefined }, /^peers: .*set address to/],
+    [{ address: peers[0]!.replace('127.0.0.1', 'localhost') }, /^peers: .*are the same address/],
     [{ peers: peers.join() }, /^peers: .*give an array/],
     [{ roles: ['worker'] }, /^peers: .*name only the scribes/],
     [{ roles: [] }, /^roles: /],
@@ -136,7 +136,7 @@ test('a node that was started with only a directory', async (context) => {
   await kill(a);
 
   await context.test('refuses to start alone again after the cluster has grown', async () => {
-    await assert.rejects(start(bare), { code: 'BAD_OPTION', message: /further members/ });
+    await assert.rejects(start(bare), { code: 'BAD_OPTION', message: /has other members/ });
   });
   await c.stop();
 
@@ -176,7 +176,7 @@ test('a node that was started with only a directory', async (context) => {
     rmSync(bare.directory, { recursive: true });
     await untilSays(
       await start({ ...of(0), peers: [a.address] }),
-      /call this address, so no new one is formed: give peers/,
+      /are connecting to this address, so no new cluster is formed: give peers/,
     );
   });
 });

@@ -338,8 +338,11 @@ test("a machine is refused if its code contains the cluster's secret", async () 
   const secret = 'f'.repeat(64);
   const at = project({ 'shop.mjs': `${IMPORT} export default ${shop(`'${secret}'`)};` });
   const { default: machine } = await import(at('shop.mjs').href);
-  await assert.rejects(sourceOf(machine, Buffer.from(`${secret}\n`)), /its code has the secret/);
-  await assert.rejects(sourceOf({ module: at('shop.mjs') }, Buffer.from(secret, 'hex')), /its code has the secret/);
+  await assert.rejects(sourceOf(machine, Buffer.from(`${secret}\n`)), /its code contains the secret/);
+  await assert.rejects(
+    sourceOf({ module: at('shop.mjs') }, Buffer.from(secret, 'hex')),
+    /its code contains the secret/,
+  );
 });
 
 test('a machine is refused if its `module` is not a URL', async () => {

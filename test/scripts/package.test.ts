@@ -163,7 +163,7 @@ describe('an installed package', () => {
     assert.equal(status, 4);
     assert.match(
       stderr,
-      /^scriptorium: NOT_BUILT: no native journal for linux-\w+: `npm run compile --prefix \/.+` builds it/,
+      /^scriptorium: NOT_BUILT: no native journal for linux-\w+: run `npm run compile --prefix \/.+`, which needs/,
     );
     assert.equal(stderr.trim().split('\n').length, 1);
     assert.ok('compile' in manifest.scripts);

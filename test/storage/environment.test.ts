@@ -382,7 +382,7 @@ test('S32 S39: a log on FUSE uses only fdatasync, so that a flush precedes every
   for (const writeMode of ['io_uring', 'dsync'] as const) {
     await assert.rejects(DurableLog.open({ directory, writeMode }), {
       code: 'BAD_OPTION',
-      message: /fuse; fdatasync does/,
+      message: /fuse; use fdatasync/,
     });
   }
 });

@@ -75,7 +75,7 @@ describe('handshake', () => {
   it('P39: the refusal names the protocol ranges of both builds', () => {
     const answer = answerHello({ ...hello(CLUSTER, worker), ...future }, CLUSTER, acceptor);
     const theirs = `${future.protocolMin} to ${future.protocolMax}`;
-    const words = `you speak protocol ${theirs}, this side ${PROTOCOL_MIN} to ${PROTOCOL_MAX}`;
+    const words = `you speak protocol ${theirs}, but this side speaks ${PROTOCOL_MIN} to ${PROTOCOL_MAX}`;
     assert.ok(answer.kind === 'refusal' && answer.message === words);
   });
 

@@ -1,8 +1,8 @@
 /**
  * Encodes and decodes the log entries, queries and answers of the key-value store (machine.ts).
  *
- * Integers are little-endian. A word is `u32 length, bytes`, and a list is `u32 count, items`. A command such as `SET
- * key value` is a list of words. Replies are in the Redis protocol.
+ * Integers are little-endian. A word is `u32 length, bytes`, and a list is `u32 count, items`. A command such as
+ * `SET key value` is a list of words. Replies are in the Redis protocol.
  */
 
 import { keepShape } from '../../base/keep-shape.ts';
@@ -16,8 +16,8 @@ export const ENTRY = {
   /** A list of commands follows. The result is an array of their replies. */
   transaction: 2,
   /**
-   * One word follows, and is returned as the result. This keeps the reply to a request such as PING in its place in a
-   * pipeline.
+   * One word follows, and is returned unchanged as the result. The word is a reply that is known in advance, such as
+   * the reply to PING. Sending it through the log keeps it in order with the other replies of a pipeline.
    */
   reply: 3,
   /** A list of entries of the other kinds follows. The result is an `Answer`. */
@@ -33,8 +33,8 @@ export const QUERY = {
 } as const;
 
 /**
- * The work for one request of a Redis client. `Word` is bytes before a step is encoded, and latin1 text after it is
- * decoded.
+ * The work for one request of a Redis client. Words are byte arrays in a step that is to be encoded, and latin1 strings
+ * in a step that was decoded.
  */
 export type Step<Word = Uint8Array> =
   | { readonly kind: 'command'; readonly words: readonly Word[] }
@@ -42,8 +42,8 @@ export type Step<Word = Uint8Array> =
   | { readonly kind: 'reply'; readonly reply: string };
 
 /**
- * A step that is already encoded for the log. It takes far less memory than many small words, and does not keep the
- * socket buffers from which the words were cut alive.
+ * A step that is already encoded for the log. It takes far less memory than many small words. Also, words are views of
+ * socket buffers, and would keep those buffers from being freed.
  */
 export type Encoded = { readonly kind: 'encoded'; readonly bytes: Uint8Array };
 
@@ -143,8 +143,8 @@ export function decodeAnswer(answer: Uint8Array): Answer {
 }
 
 /**
- * Encodes a query for the page of keys before position `end`, by default for the last page. A deletion moves keys only
- * towards the start, so a caller that pages backwards sees every key that exists during the whole walk.
+ * Encodes a query for the page of keys before position `end`, by default for the last page. Deleting a key can move
+ * other keys only towards the start. So a caller that pages backwards misses no key that exists throughout its walk.
  */
 export function encodeKeysQuery(end = 0xffff_ffff): Buffer {
   const bytes = Buffer.alloc(5, QUERY.keys);
@@ -175,7 +175,10 @@ export function encodeTexts(texts: readonly string[]): Buffer {
   return bytes;
 }
 
-/** This method of Buffer works on any Uint8Array. Wrapping each log entry in a Buffer would cost as much as a SET. */
+/**
+ * Buffer's method for decoding latin1, which works on any Uint8Array. Calling it directly avoids wrapping each log
+ * entry in a Buffer, which would take as long as executing a SET.
+ */
 const { latin1Slice } = Buffer.prototype as { latin1Slice(start: number, end: number): string };
 
 /** Reads words as latin1 text. Every length is checked before bytes are read or memory is allocated. */
@@ -193,8 +196,8 @@ export class WordReader extends ByteReader {
   }
 
   words(): string[] {
-    // This avoids `list`, because almost every log entry passes here, and the callback would cost as much as reading a
-    // word.
+    // This loop repeats `list` for speed. Almost every log entry is read here, and calling the callback of `list` would
+    // take as long as reading a word.
     const words = new Array<string>(this.#count());
     for (let at = 0; at < words.length; at++) words[at] = this.word();
     return words;

@@ -1,19 +1,19 @@
 /**
- * The key-value store: a small state machine for the commands `dev`, `bench` and `stress`. Its commands and replies are
- * a subset of those of Redis. Keys and values are latin1 strings, in which each character stands for one byte. No
+ * The key-value store: a small state machine that `scriptorium dev`, `bench` and `stress` run. Its commands and replies
+ * are a subset of those of Redis. Keys and values are latin1 strings, in which each character stands for one byte. No
  * request may take unbounded time or memory.
  *
- * A request passes through the files of this folder as follows. server.ts reads it from a client's socket. session.ts
- * answers it at once if it needs no data. Otherwise format.ts encodes it, as a log entry if it writes and as a query if
- * it only reads, and this file executes it.
+ * A request passes through the files of this folder as follows. server.ts reads it from a client's socket. If it needs
+ * no stored data, session.ts answers it immediately. Otherwise format.ts encodes it, as a log entry if it writes and as
+ * a query if it only reads, and this file executes it. Several requests that share one log entry are a "pipeline".
  */
 import type { StateMachine } from '../../node/machine/contract.ts';
 import * as resp from '../resp/encode.ts';
 import { ENTRY, encodeAnswer, encodeKeyPage, encodeTexts, QUERY, type Step, WordReader } from './format.ts';
 
 /**
- * Pass this as a worker's option `machine` to run the store. Raise `version` if a result or the snapshot format
- * changes.
+ * Pass this as a worker's option `machine` to run the store. Increase `version` whenever you change the result of a
+ * command or the snapshot format.
  */
 export const KEY_VALUE_STORE = {
   name: 'key-value store',
@@ -24,13 +24,13 @@ export const KEY_VALUE_STORE = {
 const MAX_KEY_BYTES = 64 * 1024;
 const MAX_VALUE_BYTES = 1024 * 1024;
 /**
- * Stays below 2^23 keys, where a `Map` may refuse to grow. That refusal depends on past deletions, so a store restored
- * from a snapshot could behave differently from the others.
+ * The limit is below 2^23, because from that size on a `Map` may refuse to grow. Whether it refuses depends on its past
+ * deletions, so a worker that has restored a snapshot could behave differently from the other workers.
  */
 const MAX_KEYS = 8_000_000;
 /**
- * A query or pipeline stops when its replies reach this size. Even with one more reply, they fit the size limit of a
- * result.
+ * A query or pipeline stops when its replies reach this size. The last reply may exceed this size, but the total still
+ * fits within the size limit of a state machine's result.
  */
 const ANSWER_BYTES = 1024 * 1024;
 const MAX_TRANSACTION_REPLY_BYTES = 2 * 1024 * 1024;
@@ -76,7 +76,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
 const SPELLINGS = new Map<string, Command>();
 for (const [name, command] of Object.entries(COMMANDS)) SPELLINGS.set(name, command).set(name.toLowerCase(), command);
 
-/** Returns the command for a request of `count` words, or the error reply if there is none. */
+/** Looks up the command `name`. Returns an error reply if it is unknown, or does not take `count` words. */
 export function commandFor(name: string, count: number): Command | string {
   const command = SPELLINGS.get(name) ?? SPELLINGS.get(name.toLowerCase());
   if (command === undefined) {
@@ -105,7 +105,7 @@ const fits64 = (value: bigint): boolean => BigInt.asIntN(64, value) === value;
  * Parses a signed 64-bit decimal number without a plus sign, leading zeros or spaces. Returns null for any other text.
  */
 function parseInteger(text: string): bigint | null {
-  // Check the length first. V8 keeps a value built by APPEND in pieces, and a regular expression would copy them all.
+  // Check the length first. V8 stores a string built by APPEND in pieces, and a regular expression would copy them all.
   if (text.length > 20 || !/^(?:0|-?[1-9][0-9]*)$/.test(text)) return null;
   const value = BigInt(text);
   return fits64(value) ? value : null;

@@ -29,7 +29,8 @@ import { decodeAnswer, encodePipeline, encodeQuery, encodeStep, sizeOfStep } fro
 import { known, Session, type Task } from './session.ts';
 
 /**
- * The port stops reading from a client when this many tasks or bytes are queued. The same limits apply to one round.
+ * The port stops reading from a client when MAX_TASKS tasks or MAX_BYTES bytes are queued. One round has the same
+ * limits.
  */
 const MAX_TASKS = 1024;
 const MAX_BYTES = 512 * 1024;
@@ -38,9 +39,9 @@ const MAX_BYTES = 512 * 1024;
  * enough, because input such as blank lines takes time but creates no task.
  */
 const TURN_BYTES = 128 * 1024;
-/** A queued word may keep alive a socket buffer of at most this many times the bytes queued from it. See `#detach`. */
+/** Queued words may keep a socket buffer alive only if it is at most this many times their size. See `#detach`. */
 const MAX_PINNED_RATIO = 8;
-/** A client that has closed its sending side counts as gone if one of its writes is not answered within this time. */
+/** After a client has closed its sending side, its writes are aborted if one is not answered within this time. */
 const LEFT_MILLIS = 1000;
 
 /** Errors that Redis clients receive as CLUSTERDOWN. Most others are sent as TRYAGAIN. */
@@ -52,7 +53,7 @@ export interface RespServerOptions {
   /** 0 for any free port. */
   readonly port: number;
   readonly security: Security;
-  /** Maximum number of clients; default 1000; fewer if the process may open only few files. */
+  /** Maximum number of clients. The default is 1000. The process's limit on open files may lower it. */
   readonly maxConnections?: number;
   /** The worker whose state is served. Its state machine must be the key-value store. */
   readonly worker: Pick<LogService, 'proposeBatch' | 'read'> & { readonly alarms?: Alarms; status(): WorkerStatus };
@@ -135,8 +136,8 @@ class Connection {
   readonly #waiting: Task[] = [];
   #waitingBytes = 0;
   /**
-   * The most tasks in the next round. Tasks that the store leaves unanswered must be sent again, so after a round that
-   * stopped early, the limit drops to twice the number that were answered.
+   * The maximum number of tasks in the next round. The store stops a round early if the replies grow large, and the
+   * remaining tasks must be sent again. To waste less, the limit then drops to twice the number of answered tasks.
    */
   #roundTasks = MAX_TASKS;
   #protocol = 2;
@@ -148,8 +149,8 @@ class Connection {
   #isClosing = false;
 
   /**
-   * `socket` must allow half-open connections. `admit` is called at the first request, and tells the port to keep the
-   * connection.
+   * `socket` must allow half-open connections. `admit` is called at the first request. It marks the connection as in
+   * use, so that a full port does not evict it.
    */
   constructor(socket: Socket, worker: RespServerOptions['worker'], status: () => WorkerStatus, admit: () => void) {
     this.#socket = socket;
@@ -226,8 +227,8 @@ class Connection {
   }
 
   /**
-   * Pauses the socket while input is unparsed, and resumes it otherwise. Leftover input is parsed in a later turn of
-   * the event loop, because a flood of requests such as PING never waits and would starve other clients.
+   * Pauses the socket while there is unparsed input, and resumes it otherwise. Leftover input is parsed in a later turn
+   * of the event loop. Requests such as PING need no I/O, so a flood of them would otherwise starve other clients.
    */
   #regulate(): void {
     if (this.#unparsed.length === 0) this.#socket.resume();
@@ -252,7 +253,7 @@ class Connection {
     return task;
   }
 
-  /** Puts tasks that the store has not executed back to the front. */
+  /** Puts tasks that the store has not executed back at the front of the queue. */
   #requeue(tasks: readonly Task[]): void {
     this.#waiting.unshift(...tasks);
     for (const task of tasks) this.#waitingBytes += sizeOfStep(task);
@@ -285,7 +286,7 @@ class Connection {
     if (this.#isClosing || (hasNoMoreInput && this.#waiting.length === 0)) endGently(socket);
   }
 
-  /** Dequeues the leading tasks whose replies are known without the store, and returns those replies. */
+  /** Dequeues the tasks at the front whose replies are known without the store, and returns those replies. */
   #takeKnownReplies(): string {
     let replies = '';
     for (let task = this.#waiting[0]; task?.kind === 'reply'; task = this.#waiting[0]) {
@@ -297,8 +298,8 @@ class Connection {
   }
 
   /**
-   * Dequeues the tasks of the next round. A round is either a run of reads, which needs no log entry, or a write and
-   * the tasks after it, up to the next HELLO that sets the protocol version.
+   * Dequeues the tasks of the next round. A round that begins with a read takes only reads, and needs no log entry. A
+   * round that begins with a write takes any task, but ends before a HELLO request that sets the protocol version.
    */
   #takeRound(): Task[] {
     const tasks: Task[] = [];
@@ -315,7 +316,8 @@ class Connection {
 
   /**
    * Executes one round, and resolves with the replies. Tasks that the store left unanswered go back to the queue.
-   * Resolves with null if the whole round went back because the leader's memory is full.
+   * If the leader's memory is full, resolves with null and requeues the whole round. The tasks that would grow the
+   * store are then replaced by an error reply.
    */
   async #execute(tasks: readonly Task[]): Promise<Uint8Array | null> {
     const grows = tasks.some(({ effect }) => effect === 'grows');
@@ -350,8 +352,8 @@ class Connection {
 
   /**
    * Limits how long the writes of a client that has closed its sending side may wait. Such a client may still be
-   * reading, as `nc` does, or may be gone. Its writes are aborted at once if there is no leader, and otherwise after
-   * LEFT_MILLIS.
+   * reading, as `nc` does, or may be gone. Its writes are aborted immediately if there is no leader, and otherwise
+   * after LEFT_MILLIS.
    */
   #limitWait(): void {
     clearTimeout(this.#withdrawalTimer);

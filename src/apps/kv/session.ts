@@ -12,7 +12,7 @@ import { type Request, TooLarge } from '../resp/request-parser.ts';
 import { type Encoded, type Step, sizeOfStep, sizeOfWords, transactionOf, writeWords } from './format.ts';
 import { commandFor } from './machine.ts';
 
-/** A queued request: a step (format.ts), and what that step does to the store. */
+/** A queued request: the step to execute (format.ts). `effect` says whether it reads, adds or removes data. */
 export type Task = (Step | Encoded) & {
   readonly effect: 'none' | 'reads' | 'grows' | 'shrinks';
   /** Set by HELLO: the version of the Redis protocol for this reply and all later replies. */
@@ -49,7 +49,7 @@ export class Session {
   }
 
   /**
-   * Returns the task for a request. Between MULTI and EXEC, commands are collected, and EXEC becomes one task for all.
+   * Returns the task for a request. Commands after MULTI are only collected, and EXEC returns them all as one task.
    */
   interpret(request: Request): Task {
     if (request instanceof TooLarge) return this.#refuse(resp.error(`ERR ${request.reason}`));
@@ -69,8 +69,8 @@ export class Session {
   }
 
   /**
-   * Handles the commands that the store does not execute, such as MULTI and PING. Returns null for an unknown command.
-   * Inside a transaction, only MULTI, EXEC, DISCARD and QUIT are known.
+   * Handles the commands that the session answers without the store, such as MULTI and PING. Returns null for any other
+   * command. Inside a transaction, it handles only MULTI, EXEC, DISCARD and QUIT.
    */
   #control(name: string, request: readonly Buffer[]): Task | null {
     switch (name) {
@@ -145,7 +145,7 @@ export class Session {
 function replicationSection(status: WorkerStatus): string {
   const lines = [
     '# Replication',
-    'role:master', // clients may write to any worker
+    'role:master', // every worker reports this role, because clients may write to any worker
     'connected_slaves:0',
     `scriptorium_cluster_id:${status.clusterId}`,
     `scriptorium_worker_id:${status.workerId}`,

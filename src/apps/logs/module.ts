@@ -15,8 +15,8 @@
 export const NAMED_LOGS = {
   name: 'named logs',
   version: 5,
-  // `import.meta.url` is missing if the application was bundled as CommonJS. `startNode` then uses the installed
-  // package.
+  // `import.meta.url` is undefined if the application was bundled as CommonJS. The URL is then only a placeholder, and
+  // `startNode` loads the module from the installed package.
   get module(): URL {
     return new URL('state/machine.js', import.meta.url ?? 'file:///');
   },

@@ -1,5 +1,5 @@
 /**
- * Holds back the replies of the leader's Redis server until the writes behind them are committed.
+ * Holds back the replies of the leader's Redis server until the writes that they depend on are committed.
  *
  * Redis executes a command at once, and only then reports its changes (its "effects") in the replication stream. A
  * reply sent right away could acknowledge or show a write that a failover then loses. So the leader's worker passes all
@@ -21,8 +21,9 @@ const MAX_ROUNDS = 2;
 /** When more bytes of effects than this are uncommitted, the connections stop reading requests. */
 const CROWDED_BYTES = 32 * 1024 * 1024;
 /**
- * With more uncommitted bytes than this, the worker abandons the Redis server. Pausing requests is not enough, because
- * a small script can have huge effects. The limit exceeds the largest request that Redis accepts.
+ * With more uncommitted bytes of effects than this, the worker abandons the Redis server. Pausing requests at
+ * CROWDED_BYTES does not bound these bytes, because a small script can have huge effects. The limit exceeds the largest
+ * request that Redis accepts.
  */
 const MAX_UNCOMMITTED_BYTES = 1280 * 1024 * 1024;
 /** Pause before an entry is offered again to a log that had no room. */
@@ -42,7 +43,8 @@ export interface CommitBarrierOptions {
    */
   askOffset(): Promise<number>;
   /**
-   * Makes the server replicate changes that its effects leave out. The added effects are committed in the same round.
+   * For a few Redis commands, replaying the effects does not reproduce the data. A repair makes the server write the
+   * affected data again (exactness/repair.ts). The repair's effects are committed in the same round as the command's.
    */
   readonly repair?: Pick<Repair, 'catchUp' | 'see' | 'isDue' | 'run'>;
   /** Appends an entry to the log. Returns false if the log has no room now. */
@@ -54,8 +56,8 @@ export interface CommitBarrierOptions {
   /** Called when the effects up to `offset` are committed. */
   committed(offset: number): void;
   /**
-   * Called when `confirm` has failed. The callee must close all client connections at once, so that no held reply gets
-   * out.
+   * Called when `confirm` has failed. It must close all client connections before it returns, because the barrier then
+   * releases the held replies, and they must not reach the clients.
    */
   dropped(): void;
   failed(error: unknown): void;
@@ -64,19 +66,19 @@ export interface CommitBarrierOptions {
 /** A request for a round that ends exactly at the offset where the server's state is copied or hashed. */
 export interface Mark {
   /**
-   * Copies or hashes the state, and resolves with the offset of that state, which is at least `min`. Resolves with null
-   * on failure.
+   * Copies or hashes the server's state. Resolves with the offset in the replication stream that this state corresponds
+   * to, which is at least `min`. Resolves with null on failure.
    */
   make(min: number): Promise<Marked | null>;
-  /** Called at the moment when the effects up to the mark's offset are committed, and no later effects are. */
+  /** Called when the effects up to the mark's offset are committed, before any later effect is committed. */
   reached(): void;
 }
 
 interface Marked {
   readonly offset: number;
   /**
-   * Returns the state hash to log at `offset`, or null for none. Called after `repair` has seen the effects up to
-   * there.
+   * Returns the state hash to log at `offset`, or null if there is nothing to log. Called after the effects up to
+   * `offset` have been passed to `repair.see`.
    */
   readonly stateHash?: () => Uint8Array | null;
 }
@@ -90,8 +92,8 @@ interface Round {
   readonly mark: Mark | null;
   uncommittedEntries: number;
   /**
-   * Whether the worker is known to have been the leader after the replies arrived. A round with entries starts as
-   * confirmed, because their commit shows the same.
+   * Whether the worker is known to have still been the leader after the replies arrived. A round with entries starts as
+   * confirmed, because committing those entries proves leadership.
    */
   isConfirmed: boolean;
 }
@@ -152,7 +154,7 @@ export class CommitBarrier {
   /** Takes the next bytes of the server's replication stream. */
   receive(bytes: Buffer): void {
     if (this.#received - this.#committed > MAX_UNCOMMITTED_BYTES) {
-      this.#options.failed(new Error(`more than ${MAX_UNCOMMITTED_BYTES} bytes of effects are not committed`));
+      this.#options.failed(new Error(`Redis has more than ${MAX_UNCOMMITTED_BYTES} bytes of uncommitted effects`));
       return;
     }
     this.#effects.push(bytes);
@@ -187,8 +189,8 @@ export class CommitBarrier {
     const releases = this.#releases;
     const mark = this.#marks.shift() ?? null;
     this.#releases = [];
-    // The replies get their own round after the mark's. The mark's offset may not cover them, because the server can
-    // hand out a copy of its state that it began before they arrived.
+    // A mark gets a round of its own, and the replies go into the round after it. The mark's offset may be too early
+    // for the replies, because the server can hand out a copy of its state that it began before they arrived.
     const marked = mark === null ? null : await mark.make(this.#cut);
     if (marked !== null) await this.#begin(marked.offset, [], mark, marked.stateHash);
     await this.#begin(await this.#options.askOffset(), releases, null);
@@ -197,8 +199,8 @@ export class CommitBarrier {
   }
 
   /**
-   * Starts a round with the effects up to offset `end`. Unless the round is a mark's, it also takes the effects of due
-   * repairs.
+   * Starts a round with the effects up to offset `end`. If a repair is due and the round is not for a mark, runs the
+   * repair and adds its effects to the round.
    */
   async #begin(
     end: number,
@@ -230,7 +232,8 @@ export class CommitBarrier {
 
   /** Waits until the replication stream has arrived up to `offset`, and takes the effects up to there. */
   async #effectsUpTo(offset: number): Promise<Buffer[]> {
-    if (!(offset >= this.#cut)) throw new Error(`the stream of effects ends at ${offset}, before ${this.#cut}`);
+    if (!(offset >= this.#cut))
+      throw new Error(`Redis reports replication offset ${offset}, but its stream has already reached ${this.#cut}`);
     while (this.#received < offset) {
       await new Promise<void>((resolve) => {
         this.#moreReceived = resolve;

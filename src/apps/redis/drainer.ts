@@ -1,10 +1,10 @@
 /**
  * Closes connections to the leader's Redis server without losing a reply.
  *
- * When Redis reads the end of a connection, it drops the replies that it has not yet written. That can lose data, such
- * as a list element that `BRPOP` has just removed. So the drainer ends a connection only after a round trip to the
- * server during which the connection got no reply. If the connection may be blocked in a command that another client's
- * write could complete, the drainer also pauses all writes meanwhile.
+ * When a client closes its connection, Redis discards the replies that it has not yet sent. That can lose data, such as
+ * a list element that `BRPOP` has just removed. So the drainer first makes a round trip to the server, and closes the
+ * connection only if no reply arrived on it during that time. A connection may also be blocked in a command that
+ * another client's write could complete. While it drains such a connection, the drainer pauses all writes.
  */
 import { systemClock } from '../../base/clock.ts';
 import { command } from '../resp/encode.ts';
@@ -23,7 +23,7 @@ export interface Draining {
   readonly mayBeWoken: boolean;
   /**
    * A counter that grows whenever replies arrive. It is null while bytes are stuck in either direction. The drainer
-   * then forgets the connection, which must call `add` again when the bytes have moved.
+   * then forgets the connection, and the connection must call `add` again when the bytes are flowing.
    */
   readonly progress: number | null;
   /** Closes the sending side of the connection to the server. */
@@ -45,7 +45,8 @@ export class Drainer {
   /** Starts draining a connection. The connection must send no further requests. */
   add(connection: Draining): void {
     this.#next.add(connection);
-    // Pause at once. If the client has left, the very next request may be a write that wakes its blocked command.
+    // Pause writes immediately. The server's very next request could be a write that completes this connection's
+    // blocked command, and if the client has left, the reply would be lost.
     if (connection.mayBeWoken) this.#pause();
     if (!this.#isRunning) this.#run().catch(this.#failed);
   }
@@ -66,7 +67,7 @@ export class Drainer {
       await this.#pass();
       if ([...this.#next].some(({ mayBeWoken }) => mayBeWoken)) this.#pause();
     }
-    // Writes may still be paused for a connection that has closed by itself meanwhile.
+    // Writes may still be paused for a connection that has since closed without the drainer.
     if (this.#isPaused) this.#control.retry(UNPAUSE).catch(this.#failed);
     this.#isPaused = false;
     this.#isRunning = false;
@@ -77,8 +78,8 @@ export class Drainer {
     const wasPaused = this.#isPaused;
     await this.#roundTrip();
     await this.#roundTrip(); // the server accepts a new connection in one turn, and reads it in the next
-    // A connection that may be woken is ended only while writes are paused. Any other connection is ended only while
-    // they are not, because the pause would hold back its own last writes.
+    // End a connection that may be woken only while writes are paused. End any other connection only while writes are
+    // allowed, because a pause would hold back that connection's own last writes.
     const watched = [...this.#next].filter(({ mayBeWoken }) => mayBeWoken === wasPaused);
     const before = watched.map(({ progress }) => progress);
     await this.#roundTrip();

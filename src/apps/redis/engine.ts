@@ -3,9 +3,9 @@
  * for its clients. docs/guides/redis-engine.md describes it for users.
  *
  * Each worker runs its own Redis server as a child process. Only the leader's server, the "primary", executes the
- * commands of clients. The worker connects to it as a replica, and appends its replication stream to the log. The
- * commands in that stream are called "effects". Replies are held back until their effects are committed. Every other
- * worker poses as the master of its own server, and "feeds" it the committed effects.
+ * commands of clients. The leader connects to the primary as a replica, and appends the replication stream to the log.
+ * The commands in that stream are called "effects". Replies are held back until their effects are committed. Every
+ * other worker poses as the master of its own server, and "feeds" it the committed effects.
  *
  * - host.ts manages one server, and switches it between being fed and being the primary (primary.ts).
  * - router.ts connects each client to the primary, through the leader's Redis port if another worker leads.
@@ -82,7 +82,8 @@ export class RedisEngine implements Engine {
   readonly #users: Users;
   readonly #sockets = new Set<Socket>();
   /**
-   * The sockets that were handed to the router. Their connections end them after the last reply, so `close` does not.
+   * The sockets that were handed to the router. Each is ended after its last reply by the code that serves it, so
+   * `close` must not end these sockets.
    */
   readonly #routed = new WeakSet<Socket>();
   #port: Port | null = null;
@@ -106,7 +107,7 @@ export class RedisEngine implements Engine {
     if (isLoopback(splitAddress(listen).host) && !isLoopback(splitAddress(workerAddress).host))
       throw new ScriptoriumError(
         'BAD_OPTION',
-        `other workers forward Redis clients to this worker, and cannot reach the loopback address ${listen}`,
+        `the Redis port must not use the loopback address ${listen}, because other workers forward clients to it`,
       );
     const engine = new RedisEngine(options);
     watchForStalls();
@@ -147,7 +148,7 @@ export class RedisEngine implements Engine {
       control = await connectWhenUp(server);
       const capabilities = await capabilitiesOf(control);
       if (!covers(capabilities, MIN_CAPABILITIES))
-        throw new Error(`the server has ${capabilities}; Redis 7 or later is needed, or Valkey`);
+        throw new Error(`the server has ${capabilities}, but Redis 7 or later or Valkey is required`);
       await checkNoPorts(control);
       await applySettings(control);
       const policy = await policyOf(control, capabilities, this.#options.allowed ?? []);
@@ -156,7 +157,7 @@ export class RedisEngine implements Engine {
       if (policy.refused.size > 0)
         log.info(
           { refused: Object.fromEntries(policy.refused) },
-          'these commands are refused, unless --engine-allow names them',
+          'these commands are refused; to allow one, name it in --engine-allow',
         );
       const feed = await Feed.load(control, [EMPTY_STATE]);
       log.info({ capabilities, socket: server.login.socket }, 'a Redis server is ready for the log');
@@ -192,8 +193,8 @@ export class RedisEngine implements Engine {
    * worker may stop.
    */
   async finish(): Promise<void> {
-    // A closing port cuts the connections that it has not admitted, which happens only at their first reply. Admit them
-    // now, so that a client that began with a blocking command such as `BRPOP` still gets its reply.
+    // A closing port cuts all connections that it has not admitted. A client without a certificate is admitted only at
+    // its first reply, so one that began with a blocking command such as `BRPOP` would lose its reply. Admit all now.
     for (const socket of this.#sockets) if (this.#routed.has(socket)) this.#port?.admit(socket);
     void this.#port?.close();
     this.#router.close();
@@ -261,8 +262,8 @@ export class RedisEngine implements Engine {
       source: () => (this.#host?.hasBegun === true ? this.#host : null),
       ask: (address) => workerStatus(address, this.#options),
     });
-    // Sentinel clients never log in. So there is no login timeout, and a full port may close any connection without a
-    // certificate.
+    // Sentinel clients never log in, so this port has no login timeout. A connection without a certificate is never
+    // admitted, and the port may close it to make room when it is full.
     const port = await this.#listen(listen, false, (socket) => {
       new SentinelConnection(socket.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MILLIS), state);
     });
@@ -295,10 +296,10 @@ const REPLIES_BEFORE_LOGIN = /^(?:-|\+R|\+$)/;
 
 /**
  * Detects from a Redis server's replies that a client has logged in. Returns a function that must be given all replies
- * of one connection, and that calls `known` once at the login.
+ * of one connection. That function calls `known` once, when the client has logged in.
  *
- * Before a login, every reply is a single line: an error, or `+RESET`. Any other reply therefore shows a login. (`QUIT`
- * is also answered, but it ends the connection.)
+ * Before a login, every reply is a single line: an error, or `+RESET`. Any other reply therefore shows a login. The
+ * reply to `QUIT` is the one exception, and is harmless because the connection then ends.
  */
 export function watchForLogin(known: () => void): (replies: Buffer) => void {
   let isKnown = false;

@@ -1,8 +1,8 @@
 /**
- * A proxy connection between one client and the Redis server of this worker, while the worker leads. Requests pass
- * through at once. Replies are held until commit-barrier.ts releases them, which it does once the writes behind them
- * are committed. When the client or the worker stops, drainer.ts decides when the connection to the server can close
- * without losing a reply.
+ * A proxy connection between one client and this worker's Redis server, used while the worker is the leader. Requests
+ * are forwarded immediately. Replies are held back until the writes that they acknowledge or reveal are committed, and
+ * commit-barrier.ts then releases them. When the client or the worker stops, drainer.ts decides when the connection to
+ * the server can close without losing a reply.
  */
 import { connect, type Socket } from 'node:net';
 import { endGently } from '../../net/lingering-close.ts';
@@ -15,17 +15,17 @@ import type { Drainer, Draining } from './drainer.ts';
  */
 const MAX_HELD_BYTES = 1024 * 1024;
 /**
- * Matches the replies of a server that is busy with a script. They are passed on without being held, because the
- * barrier releases nothing while a script runs, and clients must learn that they can kill the script. This is safe:
- * such a command was not executed, so there is nothing to commit.
+ * Matches the BUSY errors with which the server refuses commands while a script is running. These errors bypass the
+ * barrier, which releases nothing until the script ends, because clients must learn that they can kill the script. That
+ * is safe: a refused command was not executed, so there is nothing to commit.
  */
 const BUSY =
   /^(?:-BUSY (?:Redis|Valkey) is busy running a script\. You can only call (?:SCRIPT|FUNCTION) KILL or SHUTDOWN NOSAVE\.\r\n)+$/;
 const MAX_BUSY_BYTES = 4096;
 const MINUS = 0x2d;
 /**
- * Matches commands whose reply can be triggered by another client's write. Only the end of the last chunk of requests
- * is searched, up to MAX_KEPT_BYTES.
+ * Matches blocking commands and subscriptions, whose replies can be triggered by another client's write. It is applied
+ * only to the last MAX_KEPT_BYTES of the client's last chunk of requests.
  */
 const WAITS =
   /(?:^|\*\d+\r\n\$\d+\r\n)(?:B[LR]POP|BRPOPLPUSH|BLMOVE|B[LZ]MPOP|BZPOPM(?:IN|AX)|XREAD(?:GROUP)?|[PS]?SUBSCRIBE)\s/i;
@@ -33,8 +33,7 @@ const MAX_KEPT_BYTES = 4096;
 const NOTHING = Buffer.alloc(0);
 
 /**
- * All connections read replies into this buffer, and copy them out at once. Without a shared buffer, Node would
- * allocate 64 KiB for each read.
+ * All connections read replies into this buffer, and copy them out immediately. Without a shared buffer, Node would
  */
 const READ_BUFFER = Buffer.allocUnsafeSlow(256 * 1024);
 
@@ -45,14 +44,14 @@ export interface HeldConnectionOptions {
   readonly drainer: Pick<Drainer, 'add' | 'delete'>;
   /** Requests that were read from the client before this connection was created. */
   readonly early: readonly Buffer[];
-  /** Called with all replies as they are sent to the client. */
+  /** Called with each chunk of replies when it is sent to the client. */
   watch(replies: Buffer): void;
   /**
-   * Called with all requests. If it returns a promise, the requests wait for it. If the promise rejects, the connection
-   * ends and the requests are not sent.
+   * Called with each chunk of requests. If it returns a promise, the chunk is sent to the server only after the promise
+   * resolves. If the promise rejects, the connection is closed and the chunk is not sent.
    */
   inspect?(requests: Buffer): Promise<void> | null;
-  /** Called with all replies as they arrive from the server. Returns the bytes to hold and send in their place. */
+  /** Called with each chunk of replies from the server. Returns the bytes that the client should get instead. */
   edit?(replies: Buffer): Buffer;
 }
 
@@ -69,14 +68,14 @@ export class HeldConnection implements Draining {
   #lastRequests: Buffer | null = null;
   #mayBeWoken = false;
   /**
-   * In `draining`, no more requests are passed on. In `stopping`, replies are also read from the server without
-   * backpressure, however slowly the client reads.
+   * In `draining` and `stopping`, no more requests are forwarded. In `stopping`, the proxy also keeps reading replies
+   * from the server, no matter how slowly the client reads them.
    */
   #state: 'open' | 'draining' | 'stopping' = 'open';
   #isServerPaused = false;
   /**
-   * The reasons for which reading from the client is paused: the server's socket is full, or too many writes are
-   * uncommitted.
+   * The reasons why reading from the client is paused. `server` means that the socket to the server is full, and `log`
+   * that too many writes are uncommitted.
    */
   readonly #pauses = new Set<'server' | 'log'>();
   readonly #watch: (replies: Buffer) => void;
@@ -129,11 +128,12 @@ export class HeldConnection implements Draining {
     this.#server.end();
   }
 
-  /** Takes no more requests, and ends the connection once the requests that the server has executed are answered. */
+  /** Stops forwarding requests, and closes the connection once every request that the server executed is answered. */
   stop(): void {
     this.#finish();
     this.#state = 'stopping';
-    this.#mayBeWoken = true; // assume so, since pausing writes costs nothing when all connections stop
+    // Assume a blocked command. The drainer then pauses all writes, which is harmless when all connections stop.
+    this.#mayBeWoken = true;
     this.#readReplies();
     this.#drain();
   }
@@ -149,7 +149,8 @@ export class HeldConnection implements Draining {
     if (this.#state !== 'open') return;
     this.#state = 'draining';
     this.#mayBeWoken = WAITS.test(this.#lastRequests?.toString('latin1') ?? '');
-    this.#client.resume(); // discard further input, because a client may not read until it has written everything
+    // Keep reading and discard the input, because some clients read no replies until they have written all requests.
+    this.#client.resume();
     // The callback of an empty write runs when all earlier requests are written.
     if (this.#server.writableLength > 0) this.#server.write(NOTHING, () => this.#drain());
     this.#drain();

@@ -1,13 +1,14 @@
 /**
  * Manages one Redis server that holds a worker's state. The worker calls this class in place of a state machine.
  *
- * The server has one of two roles. Normally it is "fed" (`Feed`): the worker replays into it the Redis commands in the
- * log, which are called effects. When the worker leads and all earlier entries are executed, the server becomes the
- * primary (`Primary`): it executes the commands of clients, and its effects are appended to the log.
+ * The server has one of two roles. Normally it is "fed" (`Feed`): the log holds Redis commands, called effects, and the
+ * worker replays them into the server. When the worker leads and the server has executed all entries of earlier terms,
+ * the server becomes the primary (`Primary`): it executes the commands of clients, and its effects are appended to the
+ * log.
  *
  * When an entry of a later term arrives, the primary goes back to being fed, but only if all its effects were
- * committed. Otherwise it holds writes that the log lacks. The host then reports its own death, and the worker starts a
- * new server and rebuilds the state.
+ * committed. Otherwise it holds writes that are not in the log. This class then reports the server as dead, and the
+ * worker starts a new server and rebuilds the state.
  */
 
 import { ACCEPTED_DIFFERENCE, FAILING_JOB, NOTABLE_MILLIS, REBUILT_ENGINE } from '../../base/alarms/kinds.ts';
@@ -61,11 +62,11 @@ export class RedisHost implements EngineServer {
   /** The last entry that was applied. */
   #base: SnapshotBase | null = null;
   /**
-   * The last entry after which no effects were left incomplete (effects can span entries). A snapshot of a fed server
-   * is taken at this entry.
+   * The last entry that does not end in the middle of an effect (one effect can span several entries). A snapshot of a
+   * fed server is taken at this entry.
    */
   #wholeBase: SnapshotBase | null = null;
-  /** The end of the queue in which all work on the server's state runs, one task (a "turn") at a time. */
+  /** All work on the server's state runs one task at a time. Such a task is a "turn". This is the last queued turn. */
   #turn: Promise<unknown> = Promise.resolve();
   #crash: ScriptoriumError | null = null;
   /** True if the server was abandoned because it did not answer in time. */
@@ -211,7 +212,7 @@ export class RedisHost implements EngineServer {
 
   /**
    * Processes a committed batch. For a fed server, adds the batch's effects to `effects`. For a primary, which has
-   * already executed them, reports the commit to its barrier.
+   * already executed them, reports the commit to the primary's barrier, which holds back replies until their commit.
    */
   #take(batch: EngineBatch, effects: Uint8Array[]): void {
     const role = this.#role;
@@ -232,8 +233,8 @@ export class RedisHost implements EngineServer {
   }
 
   /**
-   * Whether the server may become the primary now. This requires that an entry of the leader's own term has been
-   * applied, because no entry of an earlier term can follow it.
+   * Whether the server may become the primary now. An entry of this worker's own term as leader must have been applied,
+   * because only then is it certain that no entry of an earlier term will follow.
    */
   get #mayTakeOver(): boolean {
     const term = this.#log?.leadingTerm() ?? null;
@@ -263,7 +264,7 @@ export class RedisHost implements EngineServer {
     });
     this.#role = primary;
     await primary.takeOver().finally(() => feed.close());
-    log.info({ term }, 'the Redis server executes commands now');
+    log.info({ term }, 'the Redis server is now the primary, and executes the commands of clients');
     this.#options.changed();
   }
 
@@ -274,12 +275,12 @@ export class RedisHost implements EngineServer {
     const feed = await Feed.resume(this.control, primary.barrier.committedOffset);
     if (feed === null) throw new Error('the Redis server has executed commands that were never committed');
     this.#role = feed;
-    // Reset the audit. The primary's data is what the other servers follow, so its past writes and errors are no
-    // divergence.
+    // Reset the audit, which treats writes from outside the log and refused effects as a divergence. Nothing that the
+    // server did as the primary is a divergence, because the other servers have followed its data.
     this.#audit.fed();
     await this.#audit.isUntouched();
     this.#audit.hasRefused = false;
-    this.#options.log.info({}, 'the Redis server keeps its state, and is fed from the log again');
+    this.#options.log.info({}, 'the Redis server is no longer the primary; it keeps its state and follows the log');
   }
 
   /** Begins a copy of the server's state. Resolves with the copy and the last log entry that it includes. */
@@ -287,8 +288,8 @@ export class RedisHost implements EngineServer {
     // The promise is wrapped, so that its rejection does not count as a failure of the turn.
     const { dumped } = await this.#inTurn(async () => {
       const role = this.#role;
-      // A primary's copy is ready only after later turns have applied the entries in it, so this turn must not wait for
-      // it.
+      // A primary's copy includes entries that are not applied yet, and is ready only once later turns have applied
+      // them. Waiting for the copy in this turn would therefore deadlock.
       if (role instanceof Primary) return { dumped: role.dump(() => this.#base!) };
       await this.#checkUntouched();
       const dumped = this.#dumpFed(role);
@@ -301,7 +302,8 @@ export class RedisHost implements EngineServer {
   async #dumpFed({ position }: Feed): Promise<readonly [Dump, SnapshotBase]> {
     const base = this.#wholeBase;
     if (base === null || this.#log?.isNamed() !== true) throw new Error('the log has no commands yet');
-    if (this.#audit.hasRefused) throw new Error(`this Redis server lacks ${REFUSED_EFFECTS}; ask the leader`);
+    if (this.#audit.hasRefused)
+      throw new Error(`this Redis server is missing ${REFUSED_EFFECTS}; take the snapshot on the leader`);
     return [await Dump.begin(this.control, position.offset), base];
   }
 
@@ -316,7 +318,7 @@ export class RedisHost implements EngineServer {
     });
   }
 
-  /** Runs `work` after all earlier turns. If `work` fails, the server's state is in doubt, so this host dies. */
+  /** Runs `work` after all earlier turns. If `work` fails, the server's state is in doubt, so it counts as dead. */
   #inTurn<T>(work: () => Promise<T>): Promise<T> {
     const turn = this.#turn.then(async () => {
       try {
@@ -372,8 +374,8 @@ export class RedisHost implements EngineServer {
   /**
    * Reports to the worker that the server died while executing log entry `index`, or while loading a snapshot if
    * `index` is null. Returns `error`. After several such reports, the worker stops before that entry or gives up, so
-   * that it does not crash forever (R33). A server that timed out is not reported, because the next server gets a
-   * longer timeout.
+   * that it does not crash forever (R33). A timeout is not reported, because the entry may merely be slow. The next
+   * server gets a longer timeout instead.
    */
   #blame(error: unknown, index: Index | null): unknown {
     if (!this.#isSilent && this.#crash?.code !== 'CLOSED') this.#options.worker.blame(index);
@@ -401,12 +403,13 @@ export class RedisHost implements EngineServer {
 const notOurs = (index: number): ScriptoriumError =>
   new ScriptoriumError(
     'CODE_MISSING',
-    `entry ${index} is not for this version of the Redis engine; start this worker like the others`,
+    `entry ${index} is not for this version of the Redis engine; ` +
+      'start this worker with the same version and options as the other workers',
   );
 
 /**
- * Remembers how earlier Redis servers of this worker died while they were fed. The next server gets a longer timeout
- * after a timeout, and gets the suspect entries separately after a crash.
+ * Remembers how earlier Redis servers of this worker died while they were fed. If a server timed out, the next server
+ * gets a longer timeout. If a server crashed, the next server gets the suspect entries one batch at a time.
  */
 export class CrashIsolation {
   #timeoutMillis: number;
@@ -423,8 +426,8 @@ export class CrashIsolation {
   }
 
   /**
-   * Doubles the timeout. A fed server executes many commands without answering in between, so it may only have been
-   * busy.
+   * Doubles the timeout after a fed server has timed out. A fed server executes many commands without answering in
+   * between, so it may only have been busy.
    */
   timedOut(): void {
     this.#timeoutMillis *= 2;

@@ -1,8 +1,10 @@
 /**
  * The leader's Redis server while it executes the commands of clients, for one term. host.ts creates a `Primary` when
- * the worker becomes the leader. It connects the parts that make writes durable: the server's replication stream (its
- * "effects") flows into the commit barrier, which appends it to the log, and each client gets a `HeldConnection`, whose
- * replies the barrier releases after the commit.
+ * the worker becomes the leader.
+ *
+ * A client must not get a reply before its write is durable. So the server's replication stream (its "effects") flows
+ * into a `CommitBarrier`, which appends the stream to the log. Each client gets a `HeldConnection`, which holds back
+ * the server's replies until the barrier reports that the effects are committed.
  */
 import type { Socket } from 'node:net';
 import { systemClock } from '../../base/clock.ts';
@@ -66,8 +68,8 @@ export class Primary {
       repair: this.#repair,
       append: (entry) => log.append(term, entry),
       appendStateHash: (hashes) => log.appendStateHash(term, hashes),
-      // If another worker has led meanwhile, its entries are applied before `catchUp` resolves. Applying them closes
-      // this primary, so the barrier releases no stale reply.
+      // If another worker has become the leader, its entries are applied before `catchUp` resolves. Applying them
+      // closes this primary, so the barrier releases no stale reply.
       confirm: () => log.catchUp(),
       committed: (offset) => this.#stream.committed(offset),
       dropped: () => this.dropClients(),
@@ -103,8 +105,9 @@ export class Primary {
   }
 
   /**
-   * Begins a copy of the server's state. Calls `place` at the moment when exactly the effects in the copy are
-   * committed, so that the caller can note the log position. Resolves with the copy and the result of `place`.
+   * Starts copying the server's state. The copy may contain effects that are not committed yet. Calls `place` when
+   * those effects are committed and no later ones are, so that the caller can note which log position the copy belongs
+   * to. Resolves with the copy and the result of `place`.
    */
   dump<Place>(place: () => Place): Promise<readonly [Dump, Place]> {
     return new Promise((resolve, reject) => {
@@ -151,8 +154,8 @@ export class Primary {
   }
 
   /**
-   * Takes no more clients or requests. Resolves when all executed commands are answered, or drops the clients after
-   * FINISH_MILLIS.
+   * Stops accepting clients and requests. Resolves when all executed commands have been answered. Clients that are
+   * still waiting after FINISH_MILLIS are disconnected.
    */
   async finish(): Promise<void> {
     this.#isFinishing = true;
@@ -190,10 +193,12 @@ const hasLength = (type: number): boolean => type === 0x24 || type === 0x3d || t
 const REFUSAL = /no permissions to run the '([^']+)' command/;
 
 /**
- * Returns a filter for all replies of one connection. Commands that are not replicated exactly are blocked through the
- * server's ACL, whose error says only "no permissions". The filter appends the real reason, from `refused`, and the
- * remedy. It parses replies line by line and skips values by their lengths, so a value that resembles such an error is
- * not changed.
+ * Returns a filter that adds an explanation to certain error replies of one connection. Commands that cannot be
+ * replicated exactly are blocked through the server's ACL, whose error says only "no permissions". The filter appends
+ * the real reason and the remedy. `refused` maps the name of each such command to its reason.
+ *
+ * The filter parses replies line by line and skips over string values, so it never changes data that merely looks like
+ * such an error.
  */
 export function explainRefusals(refused: ReadonlyMap<string, string>): (replies: Buffer) => Buffer {
   if (refused.size === 0) return (replies) => replies;
@@ -235,6 +240,6 @@ function noteFor(error: string, refused: ReadonlyMap<string, string>): Buffer | 
   const name = REFUSAL.exec(error)?.[1]?.toLowerCase() ?? '';
   const reason = refused.get(name);
   if (reason === undefined) return null;
-  const remedy = `to accept that a failover may change its result, start the workers with --engine-allow ${name}`;
+  const remedy = `if a failover may be allowed to change its result, start the workers with --engine-allow ${name}`;
   return Buffer.from(`. ${name.toUpperCase()} was not executed, because ${reason}; ${remedy}`);
 }

@@ -30,8 +30,8 @@ type Source = Pick<RedisHost, 'serving' | 'leads' | 'otherLeader'>;
 
 export interface Caller {
   /**
-   * True for a client without a certificate. Forwarding uses this worker's certificate, so such a client is forwarded
-   * only to a leader that asks for passwords.
+   * True if the client has shown no certificate, and so must log in with a password. The leader sees only this worker's
+   * certificate on a forwarded connection. So such a client is forwarded only if the leader's port requires passwords.
    */
   readonly needsPassword: boolean;
   /** Called with all replies that the client gets. */
@@ -80,8 +80,8 @@ export class Router {
   changed(): void {
     const source = this.#source();
     const leader = source?.otherLeader ?? null;
-    // Keep the forwarded connections while no leader is known, because the last leader may still be serving. If it is
-    // not, its side closes them.
+    // Keep the forwarded connections while no leader is known, because the last leader may still be serving. If it has
+    // stopped serving, it closes these connections itself.
     if (source?.leads || (leader !== null && leader.term !== this.#leaderRoute?.term)) {
       for (const connection of this.#forwarded) connection.abandon();
       this.#forwarded.clear();
@@ -158,12 +158,12 @@ export class Router {
 }
 
 /**
- * A replaced leader that is silent for this long counts as hung. A healthy leader sends its last replies before it
- * hands over.
+ * A replaced leader that is silent for this long counts as hung. The time can be short, because a healthy leader sends
+ * its last replies before it hands over leadership.
  */
 const SILENCE_MILLIS = 250;
 
-/** A proxy connection between a client and the Redis port of the worker that leads. Replies are passed on at once. */
+/** A proxy connection between a client and the Redis port of the worker that leads. Replies are never held back. */
 class ForwardedConnection {
   readonly #client: Socket;
   readonly #leader: Socket;
@@ -233,9 +233,12 @@ class WaitingClient {
   }
 
   /**
-   * Whether the client has waited so long that its requests must not be executed. The limit is much shorter for a
-   * client that may be gone, which is served only if a leader is available at once. That applies to a client that has
-   * closed its sending side (it may still read, as `nc` does), and to a paused socket, whose end would not be seen.
+   * Whether the client has waited so long that its requests must not be executed. The usual limit is WAIT_MILLIS.
+   *
+   * A client that may have disconnected is served only if a leader is available at the first attempt, and within
+   * AT_ONCE_MILLIS. There are two such cases:
+   * - The client has closed its sending side. It may be gone, or may still be reading, as `nc` does.
+   * - The socket is paused, so a disconnect would go unnoticed.
    */
   get isOverdue(): boolean {
     const waited = systemClock.now() - this.#since;
@@ -313,7 +316,7 @@ async function connectToLeader(leader: LeaderPort, credentials: Credentials | nu
     const name = isPlain ? null : credentials.identify(socket as TLSSocket, 'dialled');
     if (name === null || (name.role === 'worker' && name.id === leader.workerId)) return socket;
   } catch {
-    // the caller tries again
+    // Return null below. The router retries while the client waits.
   }
   socket?.destroy();
   return null;

@@ -1,6 +1,6 @@
 /**
- * The Redis engine's part of a worker's status. Workers of the previous version also read it, so fields may be added
- * but never renamed or removed.
+ * The Redis engine's part of a worker's status. During a rolling upgrade, workers of the previous release read it too,
+ * so fields may be added but never renamed or removed.
  */
 
 import type { WorkerStatus } from '../../net/status/status.ts';
@@ -8,13 +8,13 @@ import type { WorkerStatus } from '../../net/status/status.ts';
 export const ENGINE_NAME = 'Redis';
 
 export interface RedisStatus {
-  /** `host:port` at which other workers reach the port for Redis clients. */
+  /** The `host:port` of this worker's port for Redis clients, as other workers reach it. */
   readonly address: string;
-  /** Whether the Redis port asks for passwords. */
+  /** Whether clients of the Redis port must log in with a password. */
   readonly hasUsers: boolean;
   /** The worker's Sentinel port, and the master name that clients ask for there. Null without `--sentinel`. */
   readonly sentinel: { readonly address: string; readonly name: string } | null;
-  /** Write commands that are not known to be replicated exactly, and that `--engine-allow` does not name. */
+  /** The write commands that are refused: they are not known to replicate exactly, and are not in `--engine-allow`. */
   readonly refusedCommands?: readonly string[];
 }
 

@@ -1,6 +1,6 @@
 /**
- * A client connection to a Redis server that matches replies to pipelined requests. It never reconnects, so no command
- * is executed twice.
+ * A client connection to a Redis server. It pipelines requests, and matches each reply to its request. It never
+ * reconnects, so no command is executed twice.
  *
  * This folder implements RESP, the Redis protocol: encode.ts writes commands and replies, request-parser.ts reads what
  * clients send, and reply-parser.ts reads what servers send.

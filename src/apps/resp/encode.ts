@@ -16,8 +16,8 @@ export const bulkOrNil = (value: string | undefined): string => (value === undef
 export const array = (replies: readonly string[]): string => `*${replies.length}\r\n${replies.join('')}`;
 
 /**
- * Encodes a map whose values are already encoded. Protocol version 2 has no maps, and gets a flat array of names and
- * values.
+ * Encodes a map whose values are already encoded. Version 2 of the Redis protocol has no maps, so for that version the
+ * result is a flat array of names and values.
  */
 export function map(version: 2 | 3, values: Readonly<Record<string, string>>): string {
   const pairs = Object.entries(values).map(([name, value]) => bulk(name) + value);
@@ -26,7 +26,7 @@ export function map(version: 2 | 3, values: Readonly<Record<string, string>>): s
 
 const MAX_ERROR_CHARACTERS = 512;
 
-/** Encode an error reply. `text` starts with an error code such as `ERR`. Line breaks become spaces. */
+/** Encodes an error reply. `text` must start with an error code such as `ERR`. Line breaks become spaces. */
 export const error = (text: string): string => `-${text.slice(0, MAX_ERROR_CHARACTERS).replace(/[\r\n\0]/g, ' ')}\r\n`;
 
 export const wrongArity = (name: string): string => error(`ERR wrong number of arguments for '${name}' command`);
@@ -42,7 +42,7 @@ export function unknownCommand(words: readonly string[]): string {
   return error(`ERR unknown command '${name.slice(0, 128)}', with args beginning with: ${beginnings}`);
 }
 
-/** Encodes one command for a Redis server. Words may have any size, and strings are sent as UTF-8. */
+/** Encodes one command for a Redis server. `words` are its name and arguments. Strings are sent as UTF-8. */
 export function command(...words: readonly (string | Uint8Array)[]): Buffer {
   const parts = words.flatMap((word) => [`$${Buffer.byteLength(word)}\r\n`, word, '\r\n']);
   return Buffer.concat([`*${words.length}\r\n`, ...parts].map((part) => Buffer.from(part)));

@@ -1,8 +1,8 @@
 /** Matches Redis' glob patterns, which clients of the Sentinel port use to subscribe to channels with `PSUBSCRIBE`. */
 
 /**
- * One token of a pattern: a class such as `[^a-c]`, whose closing bracket may be missing, or a possibly escaped
- * character.
+ * Matches one token of a pattern. A token is either a character class such as `[^a-c]`, whose closing bracket may be
+ * missing, or a single character, which may be escaped with a backslash.
  */
 const TOKEN = /\[(\^?)((?:\\.|[^\]])*)\]?|\\?./gs;
 const RANGE = /\\?(.)(?:-(.))?/gs;

@@ -1,6 +1,6 @@
 /**
- * Parses what a Redis server sends, with the library redis-parser. That library trusts declared lengths, so it must not
- * get input from clients; request-parser.ts is for that (decision 0073).
+ * Parses what a Redis server sends, with the library redis-parser. That library trusts the lengths that the input
+ * declares, so it must never get input from clients. Use request-parser.ts for such input (decision 0073).
  */
 import RedisParser from 'redis-parser';
 import { command } from './encode.ts';
@@ -9,7 +9,8 @@ import { command } from './encode.ts';
 export type Reply = string | number | null | Error | readonly Reply[];
 
 /**
- * Returns a function that parses the next bytes, and calls `take` for each reply. It calls `failed` on malformed input.
+ * Returns a function to call with each chunk of received bytes. That function calls `take` for each complete reply, and
+ * `failed` on malformed input.
  */
 export function replyParser(take: (reply: Reply) => void, failed: (error: Error) => void): (bytes: Buffer) => void {
   const parser = new RedisParser({ returnReply: take, returnError: take, returnFatalError: failed });
@@ -36,8 +37,8 @@ export function binaryReplyParser(
 }
 
 /**
- * Returns only the `SELECT` commands in a piece of a replication stream. When a worker skips a log entry, it must still
- * apply these, because they set the database for later commands.
+ * Returns only the `SELECT` commands in a piece of a replication stream. A worker that skips a log entry must still
+ * apply the entry's `SELECT` commands, because they choose the database for later commands.
  */
 export function selectionsIn(effects: readonly Uint8Array[]): readonly Uint8Array[] {
   const selections: Uint8Array[] = [];

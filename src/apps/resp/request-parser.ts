@@ -9,7 +9,7 @@ const MAX_REQUEST_BYTES = MAX_WORD_BYTES + 64 * 1024;
 const MAX_WORDS = 64 * 1024;
 /** Maximum length of a request that is sent as a line of text, for example typed into telnet. */
 const MAX_INLINE_BYTES = 64 * 1024;
-/** Before a client has authenticated, a request may have this many words, each of at most this many bytes. */
+/** The limits for a request before the client has authenticated: the number of words, and the size of each word. */
 const BEFORE_AUTH = { words: 10, bytes: 16 * 1024 } as const;
 
 /** Thrown if a client sends invalid data. The connection must then be closed. */
@@ -31,18 +31,18 @@ const LINE_FEED = 10;
 /** Maximum length in bytes of a line that declares a length, such as `$5`. */
 const MAX_LENGTH_LINE = 32;
 /**
- * The largest word count and word length that a request may declare. Higher values are a protocol error, and are not
- * skipped.
+ * The largest word count and word length that a request may declare. A request that declares more is not skipped as
+ * `TooLarge`, but causes a ProtocolError.
  */
 const MAX_DECLARED_WORDS = 2 ** 31 - 1;
 const MAX_DECLARED_BYTES = 512 * 1024 * 1024;
 
-const WORD_HEADER_BYTES = 4; // the length before each word in a log entry
+const WORD_HEADER_BYTES = 4; // in a log entry, each word is preceded by its length in this many bytes
 
 const EMPTY: Buffer = Buffer.alloc(0);
 
 export class RequestParser {
-  /** Returns true while the client has not authenticated. A request beyond BEFORE_AUTH is then a protocol error. */
+  /** Returns true until the client authenticates. Until then, a request that exceeds BEFORE_AUTH is a ProtocolError. */
   readonly #isUnauthenticated: () => boolean;
   #bytes = EMPTY;
   #offset = 0;
@@ -53,12 +53,12 @@ export class RequestParser {
    * repeatedly.
    */
   #needed = 0;
-  /** Number of words of the current request that have not arrived yet, and the words that have arrived. */
+  /** Number of words of the current request that have not arrived yet. `#words` holds those that have arrived. */
   #missing = 0;
   #words: Buffer[] = [];
   #wordBytes = 0;
   #refused = false;
-  /** How much of a refused request must still be skipped: a number of bytes, or the rest of the line. */
+  /** Bytes of a refused request that must still be skipped. For a line of text, `#skipsLine` is set instead. */
   #skipping = 0;
   #skipsLine = false;
 
@@ -68,7 +68,8 @@ export class RequestParser {
 
   /**
    * Parses bytes from a client, and calls `request` for each complete request. Throws ProtocolError on invalid data. If
-   * `isFull` returns true, parsing stops and the unparsed bytes are returned; the caller must push those next.
+   * `isFull` returns true, parsing stops and the unparsed bytes are returned. The caller must pass them to `push` again
+   * before any newer bytes.
    */
   push(chunk: Buffer, request: (request: Request) => void, isFull = (): boolean => false): Buffer {
     this.#chunks.push(chunk);
@@ -86,7 +87,7 @@ export class RequestParser {
     return hasStopped ? rest : EMPTY;
   }
 
-  /** Parse the next line or word of a request. Returns false if more bytes must arrive first. */
+  /** Parses the next line or word of a request. Returns false if more bytes must arrive first. */
   #step(request: (request: Request) => void): boolean {
     if (this.#skipsLine || this.#skipping > 0) this.#skip();
     if (this.#offset >= this.#bytes.length) return false;
@@ -191,7 +192,7 @@ export class RequestParser {
   }
 }
 
-/** Parse the number in a line such as `*3` or `$5`. Returns null if the number is invalid or above `limit`. */
+/** Parses the number in a line such as `*3` or `$5`. Returns null if the number is invalid or above `limit`. */
 function lengthIn(line: Buffer, limit: number): number | null {
   const text = line.toString('latin1', 1);
   if (!/^-?[0-9]{1,10}$/.test(text)) return null;
@@ -201,7 +202,7 @@ function lengthIn(line: Buffer, limit: number): number | null {
 
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\x07' };
 
-/** Split a line of text into words at spaces. Text in single or double quotes is one word, as in a shell. */
+/** Splits a line of text into words at spaces. Text in single or double quotes is one word, as in a shell. */
 function splitLine(line: string): Buffer[] {
   const words: Buffer[] = [];
   const pattern = /\s*(?:"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)'|([^\s"']+))(?=\s|$)/sy;

@@ -43,9 +43,11 @@ export function tailHeaders(offset: string, isClosed: boolean): Record<string, s
 const CURSOR = { zeroMillis: Date.UTC(2024, 9, 9), intervalMillis: 20_000, maxJitter: 180 };
 
 /**
- * Returns the value for `stream-cursor`. A live reader echoes that value in its next URL, and `echoed` is the value
- * that it sent (0 for none). The cursor normally counts 20 s intervals, so that readers share URLs that a proxy can
- * collapse. It always exceeds `echoed`, so that a cache cannot serve the same response in a loop.
+ * Returns the value for the header `stream-cursor`. A reader that waits for new records puts this cursor into the URL
+ * of its next request. `echoed` is the cursor in the current request, or 0 if the request has none.
+ *
+ * The cursor is normally the number of the current 20 s interval. Readers then use the same URL, so a proxy can merge
+ * their requests. The result always exceeds `echoed`, so that a cache cannot serve a reader the same response forever.
  */
 export function nextCursor(echoed: number): number {
   const current = Math.max(1, Math.floor((systemClock.wallMillis() - CURSOR.zeroMillis) / CURSOR.intervalMillis));

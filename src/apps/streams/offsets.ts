@@ -1,10 +1,10 @@
 /**
  * Converts between the record indexes of a named log and the offsets that HTTP clients see.
  *
- * An offset is `ORIGIN_POSITION`, two numbers of 16 digits. POSITION is twice the number of records before the offset.
- * ORIGIN is the `logId` of the last of those records. That id changes when a stream is deleted and created again, and
- * for records appended after a restore, so an old offset is never mistaken for a place among different records. Origin
- * 0 is valid in every stream. Later ids are higher, so the offsets of a stream sort correctly as text.
+ * An offset has the form `ORIGIN_POSITION`, two numbers of 16 digits. POSITION is twice the number of records before
+ * the offset. ORIGIN is the `logId` of the last record before the offset. Records get a new `logId` after a stream is
+ * deleted and created again, and after a restore. So an old offset is never applied to different records that have the
+ * same indexes. Origin 0 is valid in every stream. Later ids are higher, so a stream's offsets sort correctly as text.
  */
 import { type Lineage, logIdAt } from '../logs/format/epochs.ts';
 import { malformed } from './refusal.ts';
@@ -16,9 +16,9 @@ export interface Position {
 }
 
 /**
- * Each record spans two positions, so that there is a position inside it, from which a read returns the whole record.
- * The protocol's reference server behaves that way because it counts bytes, and the library y-durable-streams relies on
- * it: it adds 1 to an offset, and expects the record that begins at that offset.
+ * Each record spans two positions, so that there is a position inside the record. A read from there returns the whole
+ * record. The reference server of the Durable Streams protocol behaves that way, because its offsets count bytes. The
+ * library y-durable-streams relies on this: it reads from an offset plus 1, and expects the record at that offset.
  */
 const POSITIONS_PER_RECORD = 2;
 const OFFSET = /^(\d{16})_(\d{16})$/;
@@ -32,8 +32,8 @@ export const formatOffset = (index: number, origin: number): string =>
   `${digits(index === 1 ? 0 : origin)}_${digits((index - 1) * POSITIONS_PER_RECORD)}`;
 
 /**
- * Returns the offset before record `index` of a stream. A restore keeps it valid, unless the restore loses an earlier
- * record.
+ * Returns the offset before record `index` of a stream. The offset stays valid after a restore, unless the restore
+ * loses a record before `index`.
  */
 export const offsetIn = (stream: Lineage, index: number): string => formatOffset(index, logIdAt(stream, index - 1));
 
@@ -44,5 +44,5 @@ export function parseOffset(text: string, what: string): Position {
   const position = Number(match?.[2]);
   if (Number.isSafeInteger(origin) && Number.isSafeInteger(position))
     return { index: Math.floor(position / POSITIONS_PER_RECORD) + 1, origin };
-  throw malformed(`${what} is no offset that this server has given out`);
+  throw malformed(`${what} is not an offset that this server has issued`);
 }

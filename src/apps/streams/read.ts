@@ -21,13 +21,14 @@ import { parseInteger } from './request.ts';
 import type { StreamStore } from './store.ts';
 
 /**
- * The default timeout matches the protocol's reference server. A shorter one would stop clients that treat the first
- * 204 as the end of the stream.
+ * The default timeout matches the protocol's reference server. It must not be shorter, because some clients take the
+ * 204 response of a timed-out poll for the end of the stream, and stop reading.
  */
 const LONG_POLL_SECONDS = { default: 30, max: 60 };
 /**
- * The most time spent on measuring a response that needs a `Content-Length`. The response holds only the records
- * measured by then. By default, nginx waits twice as long for the response headers.
+ * If a response needs a `Content-Length`, its records are read once in advance to measure them. This is the time limit
+ * for that pass. The response then includes only the records that were measured in time. The limit is half of nginx's
+ * default timeout for response headers.
  */
 const MEASURING_MILLIS = 30_000;
 /** The most records requested in one page. The store also ends a page at one mebibyte. */
@@ -112,9 +113,9 @@ export class Reader {
   }
 
   /**
-   * Answers a catch-up read with all records up to the current end of the stream, because the standard clients send
-   * only one request when they do not follow a stream. To bound memory, the next page is read only after the client has
-   * taken the previous page.
+   * Answers a catch-up read with all records up to the current end of the stream. One page would not be enough, because
+   * the standard clients send only one request unless they follow the stream. To bound memory, the next page is read
+   * only after the client has taken the previous page.
    */
   async #catchUp(exchange: Exchange, request: ReadRequest): Promise<void> {
     const [stream, first] = await this.#first(exchange, request);
@@ -130,8 +131,8 @@ export class Reader {
       for await (const { bytes } of pieces()) if (!exchange.write(bytes)) await taken(exchange);
       exchange.end();
     } catch (error) {
-      // The headers have already promised an end offset, so the body must not look complete. The client gets the error
-      // status when it retries.
+      // The headers, which announce the end offset, are already sent. Abort the connection, so that the body does not
+      // look complete. The client gets the error status when it retries.
       exchange.abort();
       refusalOf(error, exchange); // rethrows unexpected errors
     }
@@ -157,7 +158,7 @@ export class Reader {
       ]);
       checkContinuation(stream, page, chunk.end);
       chunk = new Chunk(stream, page);
-      if (chunk.isEmpty || chunk.end > end) throw new Error('a page has other records than were asked for');
+      if (chunk.isEmpty || chunk.end > end) throw new Error('a page does not contain the requested records');
     }
   }
 
@@ -273,8 +274,8 @@ function requestIn(exchange: Exchange, log: string): ReadRequest {
   const given = single('offset');
   const cursor = single('cursor');
   const timeout = single('timeout');
-  if (live !== null && live !== 'long-poll' && live !== 'sse') throw malformed('live is long-poll or sse');
-  if (live !== null && given === null) throw malformed('a live read needs an offset; -1 is the beginning');
+  if (live !== null && live !== 'long-poll' && live !== 'sse') throw malformed('live must be long-poll or sse');
+  if (live !== null && given === null) throw malformed('a live read needs an offset; use -1 for the beginning');
   const offset = (live === 'sse' && exchange.header('last-event-id')) || (given ?? '-1');
   const seconds = timeout === null ? LONG_POLL_SECONDS.default : parseInteger(timeout, 'timeout');
   return {
@@ -297,9 +298,9 @@ function foreignOffset(stream: Description, origin: number): Refusal {
   return new Refusal(
     410,
     end === null
-      ? 'the offset is of another stream, which may have had this name, or of records that a restore has lost; ' +
-          'begin again at -1'
-      : `a restore has lost what was read after the offset ${offsetIn(stream, end + 1)}; begin again there, or at -1`,
+      ? 'the offset belongs to another stream (perhaps an earlier one with this name), or to records that were lost ' +
+          'in a restore; read again from offset -1'
+      : `a restore has lost the records after offset ${offsetIn(stream, end + 1)}; read again from there, or from -1`,
   );
 }
 
@@ -340,8 +341,8 @@ interface Subscriber {
 
 /**
  * Waits for new records on behalf of live readers. All readers at the same position of a stream share one waiting read
- * and the resulting chunk. A reader asks for the next chunk only after it has sent the previous chunk. So a slow reader
- * holds just one chunk, falls behind and reads on its own, and shares again once it has caught up.
+ * and the resulting chunk. A reader requests the next chunk only after it has sent the previous chunk, so it never
+ * holds more than one. A slow reader falls behind and gets reads of its own, until it has caught up with the others.
  */
 class Feeds {
   readonly #store: StreamStore;
@@ -382,8 +383,8 @@ class Feeds {
       this.#store.renew(log, stream, waiter),
     ]);
     checkContinuation(stream, page, last.end);
-    // A log that was not created over HTTP gets its content type with its first record (an event or a dead letter), so
-    // read the description again then.
+    // A log that was not created over HTTP has no content type until its first record (an event or a dead letter) is
+    // appended. So read the description again when the first record arrives.
     const now = last.end === 1 && page.records.length > 0 ? await this.#store.describe(log, waiter) : stream;
     return new Chunk(typeof now !== 'string' && now.id === stream.id ? now : stream, page, LIVE_CHUNK_BYTES);
   }
@@ -398,7 +399,7 @@ function checkContinuation(stream: Description, page: Page, index: number): void
 /** Throws if the record `index` was trimmed. */
 function checkRetained(stream: Description, { firstIndex }: Page, index: number): void {
   if (index >= firstIndex) return;
-  throw new Refusal(410, 'the records at this offset were trimmed; offset -1 begins with the oldest that is left', {
+  throw new Refusal(410, 'the records at this offset were trimmed; use offset -1 to read from the oldest record', {
     'stream-earliest-offset': offsetIn(stream, firstIndex),
   });
 }
@@ -411,8 +412,8 @@ const limitAfter = ({ isEmpty, start, end, body }: Chunk): number =>
   isEmpty ? FIRST_LIMIT : Math.min(LIVE_CHUNK_BYTES, Math.ceil((LIVE_CHUNK_BYTES * (end - start)) / (body.length + 1)));
 
 /**
- * Returns how long one read may wait for records. Each read renews the stream's TTL, so waiting about half the TTL at
- * most keeps a stream with live readers from expiring.
+ * Returns how long one read may wait for records. A stream with a TTL expires unless it is used, and each read renews
+ * the TTL. Waiting for at most half the TTL therefore keeps a stream with live readers from expiring.
  */
 const waitMillisOf = ({ expiry, expiryValue }: Description): number =>
   expiry === EXPIRY.ttl ? Math.min(WAIT_MILLIS.max, Math.max(WAIT_MILLIS.min, expiryValue * 500)) : WAIT_MILLIS.max;

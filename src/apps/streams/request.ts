@@ -21,14 +21,14 @@ const RFC_3339 = /^(\d{4}-\d\d-\d\d)T\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)$/i;
 export function nameAt(path: string, { caller }: Exchange, right: Right): string {
   if (!path.startsWith(ROOT)) throw new Refusal(404, `streams are at ${ROOT}NAME`);
   const name = nameIn(path);
-  if (name === null) throw malformed('a name has 1 to 200 visible ASCII characters');
-  if (!may(caller, right, name)) throw new Refusal(403, `the token does not allow to ${right} ${name}`);
+  if (name === null) throw malformed('a name must have 1 to 200 visible ASCII characters');
+  if (!may(caller, right, name)) throw new Refusal(403, `the token does not grant ${right} access to ${name}`);
   return name;
 }
 
 export function parseInteger(text: string, what: string): number {
   if (INTEGER.test(text) && Number.isSafeInteger(Number(text))) return Number(text);
-  throw malformed(`${what} is an integer from 0 to 2^53 - 1, in plain digits`);
+  throw malformed(`${what} must be an integer from 0 to 2^53 - 1, in plain digits`);
 }
 
 export function integerIn(exchange: Exchange, header: string): number | undefined {
@@ -39,7 +39,7 @@ export function integerIn(exchange: Exchange, header: string): number | undefine
 export function textIn(exchange: Exchange, header: string): string | undefined {
   const text = exchange.header(header);
   if (text === undefined || (text !== '' && TEXT.test(text))) return text;
-  throw malformed(`${header} has 1 to 255 ASCII characters`);
+  throw malformed(`${header} must have 1 to 255 ASCII characters`);
 }
 
 export const closesIn = (exchange: Exchange): boolean => exchange.header('stream-closed')?.toLowerCase() === 'true';
@@ -48,7 +48,7 @@ export function contentTypeIn(exchange: Exchange): string | undefined {
   const text = exchange.header('content-type');
   if (text === undefined || text === '') return undefined;
   if (TEXT.test(text) && MEDIA_TYPE.test(mediaTypeOf(text))) return text;
-  throw malformed('content-type is type/subtype, in at most 255 ASCII characters');
+  throw malformed('content-type must be type/subtype, in at most 255 ASCII characters');
 }
 
 /** Splits the body into records. A JSON body gives one record for each message, and any other body is one record. */
@@ -56,9 +56,9 @@ export function recordsIn({ body }: Exchange, mediaType: string): readonly Uint8
   if (body.length === 0) return [];
   if (mediaType !== JSON_TYPE) return [body];
   const messages = splitMessages(body, MAX_OUT_OF_LINE_RECORDS);
-  if (messages === null) throw malformed('the body is no JSON in UTF-8');
+  if (messages === null) throw malformed('the body must be valid JSON in UTF-8');
   if (messages.length > MAX_OUT_OF_LINE_RECORDS)
-    throw new Refusal(413, `a body has at most ${MAX_OUT_OF_LINE_RECORDS} messages`);
+    throw new Refusal(413, `a body must have at most ${MAX_OUT_OF_LINE_RECORDS} messages`);
   return messages;
 }
 
@@ -68,7 +68,7 @@ export function producerIn(exchange: Exchange): Producer | null {
   const sequence = integerIn(exchange, 'producer-seq');
   if (id !== undefined && epoch !== undefined && sequence !== undefined) return { id, epoch, sequence };
   if ((id ?? epoch ?? sequence) === undefined) return null;
-  throw malformed('producer-id, producer-epoch and producer-seq come together');
+  throw malformed('producer-id, producer-epoch and producer-seq must be given together');
 }
 
 /**
@@ -98,11 +98,11 @@ export function expiryIn(exchange: Exchange): Omit<Settings, 'contentType'> | nu
   const ttl = integerIn(exchange, 'stream-ttl');
   const at = exchange.header('stream-expires-at');
   if (at === undefined) return ttl === undefined ? null : { expiry: EXPIRY.ttl, expiryValue: ttl };
-  if (ttl !== undefined) throw malformed('stream-ttl and stream-expires-at exclude each other');
+  if (ttl !== undefined) throw malformed('stream-ttl cannot be combined with stream-expires-at');
   const day = RFC_3339.exec(at)?.[1];
   const millis = Date.parse(at);
   // `Date` accepts a day such as 30 February and moves it into March, so check that the day survives a round trip.
   if (day === undefined || Number.isNaN(millis) || !new Date(day).toISOString().startsWith(day))
-    throw malformed('stream-expires-at is a time of RFC 3339, such as 2030-01-31T12:00:00Z');
+    throw malformed('stream-expires-at must be an RFC 3339 time, such as 2030-01-31T12:00:00Z');
   return { expiry: EXPIRY.at, expiryValue: Math.max(0, millis) };
 }

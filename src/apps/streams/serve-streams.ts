@@ -10,30 +10,30 @@ import type { WorkerNode } from '../../node/worker/node.ts';
 /** The address and the access control of `serveStreams`. */
 export interface ServeStreamsOptions {
   /**
-   * Address to listen on. An address other than loopback requires `tokens`. It also requires TLS, which comes from
-   * `certificate` or from a worker with the option `tls`.
+   * Address to listen on. Any address other than loopback requires `tokens` and TLS. For TLS, either set `certificate`
+   * or start the worker with the option `tls`.
    */
   readonly host: string;
   /** Port to listen on; 0 picks a free one. */
   readonly port: number;
   /**
-   * Path of the file that `scriptorium token add` makes.
+   * Path of the file of access tokens, which `scriptorium token add` creates.
    * @defaultValue none: every caller may read and write
    */
   readonly tokens?: string;
   /**
    * Directory with `tls.key` and `tls.crt`.
-   * @defaultValue the worker's certificate; on a loopback address no TLS
+   * @defaultValue the worker's certificate, or no TLS on a loopback address
    */
   readonly certificate?: string;
 }
 
 /** A running HTTP port. */
 export interface StreamsPort {
-  /** `host:port` at which it listens. */
+  /** The `host:port` on which the port listens. */
   readonly address: string;
   /**
-   * Stops listening, and answers the requests in flight for at most 5 s.
+   * Stops listening, and waits up to 5 s for the requests in flight to be answered.
    * @example await streams.close();
    */
   close(): Promise<void>;
@@ -47,7 +47,7 @@ const checkOptions = optionsCheck<ServeStreamsOptions>({
 });
 
 /**
- * Serves the named logs of a worker over HTTP, as Durable Streams. Close it before the worker stops.
+ * Serves the named logs of a worker over HTTP, as Durable Streams. Close the returned port before stopping the worker.
  * @example const streams = await serveStreams(worker, { host: '127.0.0.1', port: 4437 });
  * @throws BAD_OPTION, BAD_CERTIFICATE, PORT_IN_USE.
  */

@@ -28,15 +28,15 @@ export type StreamsServerOptions = HttpPortOptions & {
 export type StreamsServer = Pick<HttpPort, 'address' | 'status' | 'metrics' | 'close'>;
 
 /**
- * Opens the port. Rejects with PORT_IN_USE or BAD_CERTIFICATE, or with BAD_OPTION if the port would be unprotected or
- * the state machine has no named logs.
+ * Opens the HTTP port. Rejects with PORT_IN_USE or BAD_CERTIFICATE. Rejects with BAD_OPTION if the port would be
+ * unprotected, or if the state machine has no named logs.
  */
 export async function startStreamsServer(options: StreamsServerOptions): Promise<StreamsServer> {
   // A state machine without named logs would misread the port's operations as its own commands.
   if (options.service.requiredServices?.includes('logs') === false)
     throw new ScriptoriumError(
       'BAD_OPTION',
-      'the HTTP port needs a state machine with named logs (scriptorium/logs, or a typed one)',
+      'the HTTP port needs a state machine with named logs (scriptorium/logs, or a typed machine)',
     );
   return await HttpPort.open(options, new StreamsHandler(options.service));
 }
@@ -110,7 +110,7 @@ export class StreamsHandler implements Handler {
   #retain(exchange: Exchange, log: string): Promise<void> {
     const retention = retentionIn(exchange);
     if (retention === null || exchange.body.length > 0)
-      throw malformed('PATCH has stream-retention-seconds or stream-retention-bytes, and no body');
+      throw malformed('a PATCH must have stream-retention-seconds or stream-retention-bytes, and must have no body');
     return this.#change(exchange, { kind: STREAM_OPERATION.retain, log, retention });
   }
 

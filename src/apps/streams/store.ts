@@ -37,19 +37,19 @@ const WRITE_MILLIS = 300_000;
 const READ_MILLIS = 10_000;
 const RETRY_MILLIS = 100;
 /**
- * The most memory for writes that wait for the cluster. The port's own limits do not cover this, because a write keeps
- * waiting for a quorum after its client has left.
+ * The maximum memory for writes that are waiting for the cluster. The HTTP port's own limits are not enough, because a
+ * write keeps waiting for a quorum after its client has disconnected.
  */
 const MAX_PENDING_BYTES = 96 * 1024 * 1024;
 /** The estimated memory that each pending operation and record takes beyond its data. */
 const OVERHEAD_BYTES = { operation: 1024, record: 128 };
 /**
- * The most operations batched into one command. Even with the longest answers, the command's result is then small
- * enough for the session to keep, which a resent command needs.
+ * The maximum number of operations in one command. A resent command gets its result from the client session, which
+ * keeps only small results. This many operations give a result that is small enough, even with the longest answers.
  */
 const MAX_BATCHED_OPERATIONS = 1900;
 const MAX_REMEMBERED_RENEWALS = 10_000;
-/** Turns off retries, for a call that many requests share. Each of those requests retries by itself. */
+/** Turns off retries, for a call that many requests share. Each of those requests does its own retrying. */
 const ONE_ATTEMPT: Waiter = { isAborted: true };
 
 export class StreamStore {
@@ -78,7 +78,7 @@ export class StreamStore {
   async apply(operation: StreamOperation, waiter: Waiter): Promise<Answer> {
     const records = 'records' in operation && !isOutOfLine(operation.records) ? operation.records : [];
     const bytes = records.reduce((sum, { length }) => sum + length + OVERHEAD_BYTES.record, OVERHEAD_BYTES.operation);
-    if (this.#pendingBytes + bytes > MAX_PENDING_BYTES) throw busy('too many writes wait for the cluster');
+    if (this.#pendingBytes + bytes > MAX_PENDING_BYTES) throw busy('too many writes are waiting for the cluster');
     this.#pendingBytes += bytes;
     try {
       await this.#endOfTurn();
@@ -103,8 +103,9 @@ export class StreamStore {
   }
 
   /**
-   * Returns a stream's description, or why the stream is absent. If the stream has expired by this worker's clock, an
-   * `expire` operation is submitted first, because only the time in the replicated log decides expiry.
+   * Returns a stream's description, or the reason why the stream is absent. This worker's clock cannot decide that a
+   * stream has expired; only the time in the replicated log can. So if the stream looks expired, this method submits an
+   * `expire` operation and then queries again.
    */
   async describe(log: string, waiter: Waiter): Promise<Description | Absence> {
     const ask = async () => DESCRIPTION.decode(await this.#query(DESCRIBE_QUERY.encode(log), waiter));
@@ -122,14 +123,14 @@ export class StreamStore {
   async page(log: string, from: number, limit: number, waitMillis: number, waiter: Waiter): Promise<Page> {
     const query = { log, from, sinceMillis: 0, limit, waitMillis };
     const ask = (question: Uint8Array) => this.#query(question, waiter, waitMillis);
-    // Readers that wait at the end of a stream get the page from the worker, where they can share it. Other readers use
-    // the buffers from the scribes directly.
+    // Readers that wait at the end of a stream all want the same page, so they get it from the worker. Other readers
+    // fetch stored records directly from the scribes.
     return await (waitMillis > 0 ? this.#pages.fromWorker(ask, query) : this.#pages.forReader(ask)(query));
   }
 
   /**
-   * Renews a stream's TTL, if it has one. Resolves with true once the stream will last for its TTL from now, and with
-   * false if the stream is already gone.
+   * Renews a stream's TTL, if it has one. Resolves with true when the renewal has taken effect, and with false if the
+   * stream is already gone.
    */
   async renew(log: string, stream: Description, waiter: Waiter): Promise<boolean> {
     if (stream.expiry !== EXPIRY.ttl) return true;
@@ -169,15 +170,15 @@ export class StreamStore {
 }
 
 /**
- * Returns whether an operation may be sent again after an unknown outcome: applying it twice does no harm, and the
- * second answer is still correct.
+ * Returns whether an operation may be sent again after an unknown outcome. It may if applying it twice does no harm,
+ * and the second answer is still correct.
  */
 const mayRepeat = (operation: StreamOperation): boolean =>
   operation.kind === STREAM_OPERATION.append ? operation.producer !== null : operation.kind !== STREAM_OPERATION.delete;
 
 /**
- * Retries `call` while a retry is safe, can help, and the waiter is not aborted. If any attempt had an unknown outcome,
- * a final failure throws that attempt's error, because the operation may have been applied.
+ * Retries `call` as long as a retry is safe, a retry can help, and the waiter is not aborted. If it gives up and any
+ * attempt had an unknown outcome, it throws that attempt's error, because the operation may have been applied.
  */
 async function withRetries<Result>(
   call: () => Promise<Result>,
@@ -195,7 +196,7 @@ async function withRetries<Result>(
     }
     await pause(RETRY_MILLIS);
     if (waiter.isAborted)
-      throw unknown ?? new ScriptoriumError('DEADLINE_BEFORE_SEND', 'the HTTP client has left before the next attempt');
+      throw unknown ?? new ScriptoriumError('DEADLINE_BEFORE_SEND', 'the HTTP client disconnected before the retry');
   }
 }
 

@@ -58,14 +58,14 @@ export class Appender {
 
   async append(exchange: Exchange, log: string): Promise<void> {
     const producer = producerIn(exchange);
-    // Parse the body again for each attempt, because the parsed messages take far more memory than the raw body while
-    // waiting.
+    // Each attempt parses the body again. Keeping the parsed messages between attempts would take far more memory than
+    // the raw body does.
     const attempt = (): Promise<Answer> => this.#store.apply(operationIn(exchange, log, producer), exchange);
     let answer = await attempt();
     if (producer !== null) {
       const key = `${log} ${producer.id}`;
-      // Try once more after the wait times out. The earlier append may have gone through another worker, which would
-      // not wake this one.
+      // Try once more after the wait times out. The preceding append may have gone through another worker, and in that
+      // case nothing wakes this request.
       for (let waits = true; waits && isEarly(answer) && !exchange.isAborted; ) {
         waits = await this.#progress(key, producer.sequence);
         answer = await attempt();
@@ -92,7 +92,7 @@ export class Appender {
     });
   }
 
-  /** Wakes a producer's waiting appends in sequence order, so that their retries share one command. */
+  /** Wakes a producer's waiting appends in sequence order, so that their retries are batched into one command. */
   #wake(key: string): void {
     const waiting = this.#early.get(key);
     if (waiting === undefined) return;
@@ -194,8 +194,8 @@ export class Creator {
 }
 
 /**
- * Returns the `Location` of a new stream. It is relative behind an application's server, where the external URL is
- * unknown.
+ * Returns the `Location` header for a new stream. If the handler is mounted in an application's HTTP server, the
+ * external URL is unknown, so the location is relative.
  */
 function locationOf(exchange: Exchange): string {
   if (exchange.via === 'mount') return `.${exchange.path.slice(exchange.path.lastIndexOf('/'))}`;
@@ -224,10 +224,10 @@ async function planFork(store: StreamStore, exchange: Exchange, path: string): P
   const { contentType, expiry, expiryValue } = source;
   const mediaType = mediaTypeOf(contentType);
   if (wantedType !== undefined && mediaTypeOf(wantedType) !== mediaType)
-    throw new Refusal(409, `a fork has the type of its source, ${contentType}`);
+    throw new Refusal(409, `a fork must have the content type of its source, ${contentType}`);
   const index = forkIndex(source, position);
-  // The sub-offset moves the fork point past the offset. In a JSON stream it counts records. In other streams it counts
-  // bytes of the next record, and those bytes become a new record of the fork.
+  // The sub-offset moves the fork point further, beyond the offset. In a JSON stream, the sub-offset is a number of
+  // records. In other streams, it is a number of bytes of the next record, which become a new record of the fork.
   const lastIndex = index - 1 + (mediaType === JSON_TYPE ? subOffset : 0);
   if (lastIndex >= source.nextIndex) throw overshoot();
   const part =
@@ -243,7 +243,7 @@ function forkIndex(source: Description, position: Position | null): number {
   const { firstIndex, nextIndex } = source;
   if (position === null) return nextIndex;
   if (position.index > nextIndex || !isOffsetOf(source, position))
-    throw malformed('stream-fork-offset is no offset of the source');
+    throw malformed('stream-fork-offset is not an offset of the source');
   if (position.index < firstIndex) throw trimmed();
   return position.index;
 }

@@ -24,7 +24,8 @@ import { Servers } from './servers.ts';
 /** Options of `testCluster`. */
 export interface TestClusterOptions<Of extends Machine = Machine> {
   /**
-   * Let the cluster's time also pass by itself. By default it stands still, so no timer fires because a test was slow.
+   * Lets the cluster's time also advance with real time. By default it stands still, so that a slow test does not make
+   * timers fire.
    * @defaultValue false
    */
   readonly realTime?: boolean;
@@ -36,7 +37,7 @@ export interface TestClusterOptions<Of extends Machine = Machine> {
   /** Your own services by their names, as for `startWorker`. */
   readonly services?: Readonly<Record<string, ServiceFactory>>;
   /**
-   * Receives what the servers log, such as errors that commands throw. `console` fits.
+   * Receives what the servers log, such as errors that commands throw. You can pass `console`.
    * @defaultValue none: nothing is logged
    */
   readonly logger?: Logger;
@@ -47,9 +48,10 @@ export interface TestClock {
   /** The timestamp that the next command gets, in milliseconds since 1970. */
   readonly now: number;
   /**
-   * Moves the time forward by whole milliseconds, and resolves when all timers that are due by then have fired. Each
-   * timer fires at its own due time, so a timer that sets itself again repeats. Each due time takes one log entry.
-   * Services whose `wakeAt` has come, and consumers whose records are due, are woken at the end, but not awaited.
+   * Moves the time forward by whole milliseconds, and resolves when all timers that are due by then have fired. The
+   * clock stops at each due time on the way, and writes a log entry there. So a timer that sets itself again can fire
+   * several times. At the end, services whose `wakeAt` has come and consumers whose records are due are woken. The call
+   * does not wait for them.
    * @example await cluster.clock.advance(60_000);
    * @throws BAD_OPTION, CLOSED; STATE_MACHINE_FAILED if timers set each other without delay for 1,000 entries;
    * COMMAND_FAILED, with the timer's error, if a timer has thrown since the last call. After an error, the clock stays
@@ -62,7 +64,7 @@ export interface TestClock {
 export interface TestCluster<Of extends Machine = Machine> {
   /** The typed client. It keeps working after `killLeader`, `restart` and `deploy`. */
   readonly client: MachineClient<Of>;
-  /** The byte-level client: for a byte-level state machine, or for code under test that takes a `Client` or worker. */
+  /** The byte-level client. Use it with a byte-level state machine, or for code that expects a `Client` or a worker. */
   readonly service: LogService;
   /** `host:port` of the workers, for `Client.connect`. */
   readonly workers: readonly string[];
@@ -76,10 +78,10 @@ export interface TestCluster<Of extends Machine = Machine> {
    */
   killLeader(): Promise<void>;
   /**
-   * Takes a snapshot if the state machine can, ends all servers, and starts them from what is on the disk.
+   * Takes a snapshot if the state machine supports snapshots, stops all servers, and restarts them from the disk.
    * @example await cluster.restart();
-   * @throws CLOSED; NO_LEADER after a minute; STATE_MACHINE_FAILED; SNAPSHOT_REFUSED if the state does not survive its
-   * snapshot.
+   * @throws CLOSED; NO_LEADER after a minute; STATE_MACHINE_FAILED; SNAPSHOT_REFUSED if restoring the snapshot does not
+   * reproduce the state.
    */
   restart(): Promise<void>;
   /**
@@ -94,7 +96,7 @@ export interface TestCluster<Of extends Machine = Machine> {
     options?: Pick<TestClusterOptions<NoInfer<Next>>, 'settings'>,
   ): Promise<MachineClient<Next>>;
   /**
-   * Ends the client and all servers, and removes their directory. It may be called again.
+   * Stops the client and all servers, and removes their directory. It is safe to call this more than once.
    * @example after(() => cluster.close());
    */
   close(): Promise<void>;
@@ -112,7 +114,7 @@ const checkDeployOptions = optionsCheck<Pick<TestClusterOptions, 'settings'>>({ 
 const LAST_MILLIS = 8.64e15;
 
 /**
- * Starts a real cluster in this process, on free ports and in a temporary directory, and resolves when it serves.
+ * Starts a real cluster in this process, on free ports and in a temporary directory, and resolves when it is ready.
  * @param machine - The result of `defineMachine`, or the URL of any state machine's module. The module is bundled from
  * its source, so it may be TypeScript, and the test's mocks do not affect it.
  * @example
@@ -192,7 +194,7 @@ class OneAtATime {
       return work();
     });
     this.#last = ended.catch(() => {});
-    // Return a new promise without a handler, so that a failure which the test does not await is still reported.
+    // `ended` now has a handler, which would hide a failure that the test does not await. So return a new promise.
     return ended.then();
   }
 
@@ -203,9 +205,12 @@ class OneAtATime {
 }
 
 const FIRE = Uint8Array.of(FIRE_TIMERS);
-/** After this many entries at one instant, beyond those for pending timers, timers count as an endless chain. */
+/**
+ * Timers that set each other without delay would keep the time from advancing. `fireAllDue` gives up after this many
+ * log entries, in addition to the entries that it needs for the timers that were pending at its start.
+ */
 const MAX_CHAIN_ENTRIES = 1000;
-/** The pause before trying again when timers cannot fire until records of named logs are flushed. */
+/** Timers cannot fire while too many records of named logs are unflushed. This is the pause before the next try. */
 const FLUSH_PAUSE_MILLIS = 50;
 
 interface Timers {
@@ -220,12 +225,12 @@ class MovableClock {
   readonly #startMillis = systemClock.wallMillis();
   readonly #startedAt: number | null;
   #advancedMillis = 0;
-  /** A function for each pending `setTimer`, which fires it early. Services set these timers to wait for a log time. */
+  /** For each pending `setTimer`, a function that fires it early. Services use such timers to wait for a timestamp. */
   readonly #sleepers = new Set<() => void>();
 
   /**
-   * The clock for the workers. Its monotonic time equals its wall time. Log timestamps also follow the monotonic time,
-   * so they would otherwise advance while the wall time stands still.
+   * The clock for the workers. Log timestamps follow both the wall time and the monotonic time, so both must stand
+   * still. This clock therefore returns the same value for both.
    */
   readonly source: Clock = {
     ...systemClock,
@@ -282,7 +287,7 @@ async function fireAllDue(timers: Timers): Promise<number | null> {
     if (failed > timers.failed) {
       timers.failed = failed;
       const { lastFailure } = await readFailedPage(timers.service, Number.MAX_SAFE_INTEGER);
-      const message = `a timer has thrown, and so changed nothing; fix ${lastFailure}`;
+      const message = `a timer threw an error, so its changes were undone; fix ${lastFailure}`;
       throw new ScriptoriumError('COMMAND_FAILED', message, { outcome: 'not-executed' });
     }
     if (nextMillis === null || nextMillis > nowMillis) return nextMillis;

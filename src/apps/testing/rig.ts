@@ -14,7 +14,7 @@ import type { WorkerNode, WorkerOverrides } from '../../node/worker/node.ts';
 import { type ClusterFile, createCluster, formatScribe } from '../../ops/operator/files/cluster-file.ts';
 import { type LaunchOptions, launchWorker } from '../../start-worker.ts';
 
-/** The format of a test scribe's journal: the smallest segments, and no need for direct I/O. */
+/** The options for formatting a test scribe's journal: use the smallest segments, and do not require direct I/O. */
 export const FORMAT = { allowBuffered: true, segmentBytes: 16 * 1024 * 1024 } as const;
 
 export interface RigOptions {
@@ -27,10 +27,11 @@ export interface RigOptions {
 }
 
 export class Rig {
-  /** The cluster's id and members. A test may replace it before `format`, such as with a restored cluster's file. */
+  /** The cluster's id and members. A test may replace this before `format`, for example with a restored cluster's. */
   file!: ClusterFile;
-  /** The scribes by number, and below the workers by id. Each is the latest instance, which may have stopped. */
+  /** The most recently started instance of each scribe, by number. It may have stopped since. */
   readonly scribes: ScribeNode[] = [];
+  /** The most recently started instance of each worker, by id. It may have stopped since. */
   readonly workers = new Map<string, WorkerNode>();
   readonly #host: string;
   readonly #ports = new Map<string, Promise<number[]>>();
@@ -95,7 +96,7 @@ export class Rig {
     return worker;
   }
 
-  /** Stops all servers. Workers are killed, because no worker would be left to take over leadership. */
+  /** Stops all servers. Kills the workers, because a graceful stop would try to transfer leadership, in vain. */
   async stopAll(): Promise<void> {
     const workers = [...this.workers.values()];
     this.workers.clear();

@@ -1,4 +1,6 @@
-/** The servers of a `testCluster`. Each kill, restart and deploy resolves only when the cluster serves again. */
+/**
+ * Runs the servers of a `testCluster`. A kill, a restart or a deploy resolves only when the cluster is serving again.
+ */
 
 import { type Clock, pause, systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
@@ -79,7 +81,7 @@ export class Servers {
     await this.#startAll();
   }
 
-  /** Restarts one worker after the other with `next`. If the deploy fails, restarts them with the old release. */
+  /** Restarts the workers one at a time with the release `next`. If the deploy fails, returns to the old release. */
   async deploy(next: Release): Promise<void> {
     const old = this.#release;
     try {
@@ -132,7 +134,8 @@ export class Servers {
     const { clock, logger, services } = this.#options;
     const { module, bundle } = this.#release;
     const machine = { module };
-    // The threads get no flags. A bundle needs none of a test runner's loaders, which would add a second to each start.
+    // `execArgv: []` keeps the threads from inheriting the test runner's module loaders. A bundle does not need them,
+    // and they would add a second to each start.
     const overrides = { clock, bundle, execArgv: [] };
     this.#watch(await this.#rig.startWorker(id, { transport: 'ws', machine, logger, services }, overrides));
   }

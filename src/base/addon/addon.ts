@@ -296,7 +296,7 @@ export const sumBlocks: (data: Uint8Array, sums: Uint8Array) => void = binary?.s
  */
 export const holdMemory: () => number = () => addon().holdMemory();
 
-/** Returns memory that native code has freed to the kernel. Until then, that memory counts as used by this process. */
+/** Gives memory that native code has freed back to the kernel. Until then, it counts as used by this process. */
 export const releaseFreedMemory: () => Promise<void> = async () => binary?.releaseFreedMemory();
 
 /** Like `releaseFreedMemory`, but blocks for about 150 ms per GiB. Do not call it in a thread that runs Raft. */

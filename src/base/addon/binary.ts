@@ -16,14 +16,14 @@ interface DenoGlobal {
 /** Returns the reason why no binary can load in this environment, or null if it is worth trying. */
 function obstacle(): string | null {
   if (process.platform !== 'linux') return `it needs Linux, and this is ${process.platform}`;
-  // Detect that this file was bundled. A CommonJS bundle has no `import.meta.url`. In any other bundle, the relative
-  // path to the package's root would point to unrelated files.
+  // Detect whether a bundler has packed this file into a bundle, where the binary cannot be found. A CommonJS bundle
+  // has no `import.meta.url`. In any other bundle, the relative path to the package's root would be wrong.
   if (!String(import.meta.url).includes('/base/addon/binary.js'))
-    return 'a bundle cannot hold it; tell the bundler that the package `scriptorium` is external';
+    return 'it cannot be bundled; tell the bundler that the package `scriptorium` is external';
   // Check the permission before loading. Otherwise Deno would prompt a user who only needs a client.
   const deno = (globalThis as DenoGlobal).Deno;
   if (deno !== undefined && deno.permissions.querySync({ name: 'ffi' }).state !== 'granted')
-    return 'Deno loads it only with --allow-ffi';
+    return 'run Deno with --allow-ffi';
   return null;
 }
 
@@ -32,7 +32,7 @@ export function loadBinary(): unknown {
   const why = obstacle();
   if (why !== null) throw new ScriptoriumError('NOT_BUILT', `no native journal: ${why}`);
   try {
-    // The file is required here and not imported above, so that a bundler leaves the library out of a client.
+    // Load with `require` instead of a static import, so that a bundler leaves node-gyp-build out of a client's bundle.
     const require = requireFrom(import.meta.url);
     return require('./node-gyp-build.cjs');
   } catch (cause) {
@@ -44,12 +44,12 @@ export function loadBinary(): unknown {
 
 /** Returns instructions for building the binary, which differ between a checkout and an installed package. */
 function remedy(): string {
-  // Find the package's root by editing the path as text. A deployment tool that traces file use would evaluate a call
-  // of `path.join`, and copy the whole directory that it names.
+  // Find the package's root by editing the path as text, not with `path.join`. Some deployment tools analyse the code
+  // to find the files that it uses. They would evaluate `path.join`, and copy the whole directory that it names.
   const root = fileURLToPath(import.meta.url).replace(/\/dist\/src\/base\/addon\/binary\.js$/, '');
   if (existsSync(`${root}/scripts/setup.mjs`)) return 'run `npm run setup` in the checkout';
   return (
-    `\`npm run compile --prefix ${root}\` builds it, with a C++20 compiler, make and python3; ` +
+    `run \`npm run compile --prefix ${root}\`, which needs a C++20 compiler, make and python3; ` +
     'on a system with musl other than Alpine, set LIBC=musl instead'
   );
 }

@@ -13,11 +13,11 @@ export interface JournalIdentity {
   readonly storageUuid: string;
 }
 
-/** Log entries that were stored on this disk but can no longer be read. A scribe repairs them from another's copy. */
+/** Log entries that were stored on this disk but can no longer be read. A scribe repairs them from another scribe. */
 export interface DamagedRange {
   /** The number of the log that the entries belong to. */
   readonly sublog: number;
-  /** Set if the damage is in a snapshot of this log. Then `from` and `to` count its pieces, not entries. */
+  /** Present if the damage is in a snapshot of this log. `from` and `to` then count snapshot pieces, not entries. */
   readonly inSnapshot?: true;
   /** Index of the first damaged entry. */
   readonly from: number;
@@ -31,7 +31,7 @@ export interface DamagedRange {
 
 /** Identifies a log entry by its index and term. */
 export interface IndexTerm {
-  /** The position of an entry, from 1. Before the first entry it is 0. */
+  /** The position of an entry, counted from 1. The index 0 stands for the position before the first entry. */
   readonly index: number;
   /** The term in which that entry was written. */
   readonly term: number;
@@ -74,8 +74,8 @@ export interface Change {
   /** One encoded batch to append. The journal fills in its checksums. */
   readonly batch?: Uint8Array;
   /**
-   * Removes this entry and all later entries. The index may lie inside a batch. Reads then return that batch with all
-   * its bytes, but with a lower entry count in its header.
+   * Removes the entry at this index and all later entries. The index may lie inside a batch. Reads then still return
+   * all bytes of that batch, but its header has a lower entry count.
    */
   readonly truncateFrom?: number;
   /** Removes this entry and all earlier entries. */
@@ -84,7 +84,7 @@ export interface Change {
   readonly value?: Uint8Array | undefined;
 }
 
-/** Which data recovery kept and which it dropped when the journal was opened. */
+/** Describes what recovery kept and what it dropped when the journal was opened. */
 export interface RecoveryReport {
   /** Number of segment files. */
   readonly segments: number;
@@ -104,11 +104,11 @@ export interface RecoveryReport {
   readonly endOffset: number;
   /** `torn`: recovery dropped unfinished writes at the end of the journal. They had never been acknowledged. */
   readonly tail: 'clean' | 'torn';
-  /** Bytes from the end of the last valid block to the last byte that was written. */
+  /** Number of bytes from the end of the last valid block to the last byte that was written. */
   readonly tornBytes: number;
   /** Number of valid blocks in the data that recovery dropped. */
   readonly droppedBlocks: number;
-  /** True if the journal was idle or closed when the process that last used it ended. */
+  /** True if the journal was idle or closed when the previous process exited. */
   readonly sealed: boolean;
   /** Number of damaged blocks that recovery kept, because the damage is limited to some of their batches. */
   readonly damagedBlocks: number;
@@ -126,7 +126,7 @@ export interface JournalStats {
   readonly blockBytes: number;
   /** Number of records in those blocks. */
   readonly records: number;
-  /** How often the disk was asked to make writes durable. */
+  /** The number of times that the disk was asked to make writes durable. */
   readonly syncs: number;
   /** Time from submitting the newest block to the disk until the block was durable, in microseconds. */
   readonly lastDurableMicros: number;
@@ -162,7 +162,7 @@ export interface JournalStats {
   readonly scrubPasses: number;
 }
 
-/** A position at which a damaged journal can be cut off: a segment's file name and an offset in the file. */
+/** A position at which a damaged journal can be truncated: a segment's file name and an offset in the file. */
 export interface CutPlace {
   /** The name of the segment file. */
   readonly segment: string;
@@ -170,11 +170,11 @@ export interface CutPlace {
   readonly offset: number;
 }
 
-/** A way to make a damaged journal usable by cutting it off at a position, with what it would keep and lose. */
+/** One way to make a damaged journal usable: a position at which to truncate it, with what would be kept and lost. */
 export interface Cut extends CutPlace {
-  /** The last entry of each log after the cut. */
+  /** For each log, the last entry that would remain. */
   readonly keeps: readonly { readonly sublog: number; readonly tail: IndexTerm }[];
-  /** The readable data after the cut, which would be lost. */
+  /** The readable data beyond this position, which would be lost. */
   readonly loses: {
     readonly bytes: number;
     readonly blocks: number;
@@ -192,7 +192,7 @@ export interface Cut extends CutPlace {
 
 /** What `repairDirectory` has changed. */
 export interface Repaired {
-  /** Names of the segment files in which the repair replaced a damaged header copy by the good copy. */
+  /** Names of the segment files in which the repair replaced a damaged copy of the header with the good copy. */
   readonly headers: readonly string[];
   /** Names of the files to which the repair has moved the removed data. Nothing is deleted. */
   readonly setAside: readonly string[];
@@ -212,7 +212,7 @@ export interface InspectedSegment {
   readonly createdMillis: number;
 }
 
-/** A log of a journal. Its entries up to `logStart` were dropped. */
+/** One of the logs in a journal. Its entries up to `logStart` were dropped. */
 export interface InspectedLog {
   /** The log's number. */
   readonly sublog: number;
@@ -226,7 +226,7 @@ export interface InspectedLog {
   readonly snapshotBytes?: number;
 }
 
-/** A block of the journal, which was written to the disk in one piece. */
+/** A block of the journal: the records that one group commit wrote to the disk. */
 export interface InspectedBlock {
   /** The number of the segment that contains it. */
   readonly segment: number;

@@ -19,7 +19,7 @@ import type { Logger } from '../log.ts';
 import { checkArgument, integer, nested, oneOf, optionsCheck, required, TEXT } from '../options.ts';
 
 /**
- * How serious an alarm is. `bad`: something does not work or a guarantee is at risk, so do not stop any further server.
+ * How serious an alarm is. `bad`: something does not work or a guarantee is at risk, so do not stop any more servers.
  * `warning`: the cluster works, but is degraded or will soon fail.
  */
 export type Severity = 'bad' | 'warning';
@@ -30,7 +30,8 @@ export type Severity = 'bad' | 'warning';
  */
 export interface AlarmKind {
   /**
-   * A stable name, which stays the same when the problem gets worse. It is a label of the metric `scriptorium_alarms`.
+   * The name of the kind. It does not change when the problem gets worse. It is a label of the metric
+   * `scriptorium_alarms`.
    */
   readonly code: string;
   /** How serious the problem is. While an alarm is `bad`, `scriptorium status` fails. */
@@ -48,8 +49,8 @@ export interface AlarmKind {
 }
 
 /**
- * Something that is wrong now. Statuses, `node.alarms`, `status --json` and `check --json` all have alarms in this
- * shape.
+ * Something that is wrong now. Alarms have this shape in statuses, in `node.alarms`, and in the output of
+ * `status --json` and `check --json`.
  */
 export interface Alarm extends Omit<AlarmKind, 'scope'> {
   /** What the alarm is about, such as `the cluster`, `worker w1`, `disk of scribe a` or `w1 → scribe a`. */
@@ -162,8 +163,8 @@ export class Alarms {
 
   /**
    * Raises an alarm. If an alarm with this code and key is already raised, it gets the new texts and keeps its
-   * `sinceMillis`. The list holds 64 codes with 16 keys each, and drops further alarms. Texts are cut after 1,000
-   * characters.
+   * `sinceMillis`. The list holds at most 64 codes with 16 keys each, and ignores further alarms. Texts are truncated
+   * to 1,000 characters.
    */
   raise(kind: AlarmKind, message: string, { key = '', cause, forMillis }: AlarmOptions = {}): void {
     checkArgument('kind', kind, KIND);
@@ -205,7 +206,7 @@ export class Alarms {
   }
 
   /**
-   * Raises the alarm if there is a `message`, and clears it if that is null. It suits a condition that is checked
+   * Raises the alarm with `message`, or clears it if `message` is null. Use it for a condition that is checked
    * regularly.
    */
   update(kind: AlarmKind, message: string | null, options: AlarmOptions = {}): void {

@@ -1,16 +1,19 @@
 /**
  * The kinds of alarms that scribes and workers raise. Services define further kinds. docs/reference/alarms.md says when
- * each alarm is raised, and a test checks that it has the same costs and remedies as this file.
+ * each alarm is raised. A test checks that the costs and remedies on that page match this file.
  */
 import type { AlarmKind } from './alarms.ts';
 
-/** A `forMillis` for minor events. The alarm is so short that monitoring alerts only if the event keeps recurring. */
+/**
+ * How long an alarm for a minor event lasts (its `forMillis`). This is so short that monitoring alerts only if the
+ * event keeps recurring.
+ */
 export const RECURRING_MILLIS = 60_000;
-/** A `forMillis` for serious events. The alarm lasts long enough for monitoring to alert on a single event. */
+/** How long an alarm for a serious event lasts. This is long enough for monitoring to alert on a single event. */
 export const NOTABLE_MILLIS = 3_600_000;
 
 /**
- * The alarm of a background job that has no kind of its own.
+ * A general-purpose alarm for a failing background job that has no alarm kind of its own.
  * @example await worker.alarms.attempt(FAILING_JOB, 'mail cannot be sent', async () => {});
  */
 export const FAILING_JOB: AlarmKind = {
@@ -28,7 +31,7 @@ export const UNUSABLE_FILE: AlarmKind = {
   remedy: 'correct the file; the server reloads it by itself',
 };
 
-/** A port refuses connections because it has too many. A port opened with `openPort` raises this alarm itself. */
+/** A port refuses new connections because too many are open. `openPort` raises this alarm automatically. */
 export const FULL_PORT: AlarmKind = {
   code: 'full-port',
   severity: 'warning',

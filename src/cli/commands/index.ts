@@ -6,7 +6,10 @@
  */
 import type { Command } from '../command.ts';
 
-/** What a first word stands for: one command, or a group such as `members`. `hidden` leaves it out of `--help`. */
+/**
+ * What the first word of a command line selects: one command, or a group of commands such as `members`. An entry with
+ * `hidden` is left out of `--help`.
+ */
 type Entry = { readonly summary: string; readonly hidden?: boolean } & (
   | { command(): Promise<Command> }
   | { commands(): Promise<readonly Command[]> }
@@ -23,7 +26,7 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
       command: async () => (await import('./run/node.ts')).node,
     },
     build: {
-      summary: 'build a state machine beforehand, for an application that is itself bundled',
+      summary: 'build a state machine in advance, for an application that is itself bundled',
       command: async () => (await import('./run/build.ts')).build,
     },
     init: {
@@ -76,7 +79,7 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
       command: async () => (await import('./watch/top.ts')).top,
     },
     check: {
-      summary: 'say what is wrong with a running cluster, what it costs, and what to do',
+      summary: 'report the problems of a running cluster, their impact, and what to do',
       command: async () => (await import('./watch/check.ts')).check,
     },
     inspect: {
@@ -97,7 +100,7 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
       ],
     },
     tune: {
-      summary: 'find the calls in flight and batch sizes that suit this machine and disk',
+      summary: 'find the best batch size and number of calls in flight for this host',
       command: async () => (await import('./measure/tune.ts')).tune,
     },
     'measure-job': {
@@ -158,7 +161,7 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
       command: async () => (await import('./rescue/repair.ts')).repair,
     },
     skip: {
-      summary: 'have all workers skip a log entry that crashes their state machines',
+      summary: 'make all workers skip a log entry that crashes their state machines',
       command: async () => (await import('./rescue/skip.ts')).skip,
     },
     release: {
@@ -166,7 +169,7 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
       command: async () => (await import('../services/logs/commands.ts')).release,
     },
     'unsafe-recover': {
-      summary: 'make a new cluster when a quorum is lost for ever; acknowledged entries may be lost',
+      summary: 'make a new cluster after a permanent loss of quorum; may lose acknowledged entries',
       command: async () => (await import('./rescue/unsafe-recover.ts')).unsafeRecover,
     },
   },
@@ -177,7 +180,7 @@ export const FIRST_WORDS = Object.entries(BY_HEADING).flatMap(([heading, entries
   Object.entries(entries).map(([word, entry]) => ({ heading, word, ...entry })),
 );
 
-/** Loads the commands that begin with `firstWord`; none if the word is unknown. Without a word, loads all commands. */
+/** Loads the commands that begin with `firstWord`, or all commands if it is omitted. An unknown word loads none. */
 export async function loadCommands(firstWord?: string): Promise<readonly Command[]> {
   const wanted = FIRST_WORDS.filter(({ word }) => word === (firstWord ?? word));
   return (await Promise.all(wanted.map((entry) => ('command' in entry ? entry.command() : entry.commands())))).flat();

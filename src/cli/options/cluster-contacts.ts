@@ -33,10 +33,10 @@ export const FLEET_CLUSTER_FILE = './fleet/cluster.json';
 
 export const clusterContacts = {
   cluster: filePath({
-    description: `Cluster file, which lists the scribes; if no address is given, ${DEFAULT_CLUSTER_FILE}.`,
+    description: `Cluster file, which lists the scribes; by default ${DEFAULT_CLUSTER_FILE} if no address is given.`,
   }),
   scribes: addresses({ description: 'Addresses of scribes to ask, if there is no cluster file.' }),
-  workers: addresses({ description: 'Addresses of workers to ask, besides the workers that the scribes know.' }),
+  workers: addresses({ description: 'Addresses of workers to ask, in addition to those that the scribes know.' }),
   ...accessOptions,
 };
 
@@ -55,8 +55,8 @@ export async function contactsIn(settings: ClusterAccess & Pick<Contacts, 'scrib
   }
   if (!isClusterGiven(settings) && !existsSync(DEFAULT_CLUSTER_FILE)) {
     const remedy = existsSync(FLEET_CLUSTER_FILE)
-      ? `for the fleet, add --cluster ${FLEET_CLUSTER_FILE}`
-      : 'add --cluster DIR/cluster.json, with the --dir of `dev` or `init`, or --peers and --secret-file';
+      ? `to reach the fleet, add --cluster ${FLEET_CLUSTER_FILE}`
+      : 'add --cluster DIR/cluster.json, where DIR is the --dir of `dev` or `init`, or add --peers and --secret-file';
     throw new ScriptoriumError('BAD_OPTION', `there is no ${DEFAULT_CLUSTER_FILE}; ${remedy}`);
   }
   const { file, access } = await readCluster(settings);
@@ -64,24 +64,24 @@ export async function contactsIn(settings: ClusterAccess & Pick<Contacts, 'scrib
 }
 
 /**
- * Throws if no server has answered with its status. The error gives the reason for each address. Its code is that of a
- * server's refusal, such as a rejected certificate, or else UNREACHABLE.
+ * Throws if no server has answered with its status. The error gives the reason for each address. If a server refused
+ * the connection, for example because of a certificate, the error has that refusal's code. Otherwise it is UNREACHABLE.
  */
 export function assertReached({ scribes, workers, brokenLinks }: ClusterStatus): void {
   if (workers.length > 0 || scribes.some(answered)) return;
   const reasons = brokenLinks.map(({ address, why }) => `${address}: ${why}`).join('; ');
   const remedy = reasons.includes('certificate')
-    ? '; --tls names the directory with yours, or give --peers and --secret-file'
+    ? '; give --tls with the directory of your certificate, or give --peers and --secret-file'
     : '';
   const refusal = brokenLinks.find((link) => link.refusal !== undefined)?.refusal;
-  if (refusal !== undefined) throw new ScriptoriumError(refusal, `no server lets this command in: ${reasons}${remedy}`);
+  if (refusal !== undefined) throw new ScriptoriumError(refusal, `no server admits this command: ${reasons}${remedy}`);
   const tunnelled =
-    '; that was tried through ssh: if `fleet status` shows the servers, sshd needs AllowTcpForwarding yes';
-  throw new ScriptoriumError('UNREACHABLE', `nobody answers at ${reasons}${tunnels.size > 0 ? tunnelled : remedy}`);
+    '; the connections went through ssh: if `fleet status` shows the servers, set `AllowTcpForwarding yes` for sshd';
+  throw new ScriptoriumError('UNREACHABLE', `no server answers at ${reasons}${tunnels.size > 0 ? tunnelled : remedy}`);
 }
 
 /**
- * Checks that a running cluster answers, and returns its addresses and the directory with the caller's certificate, if
+ * Checks that a running cluster answers, and returns its addresses and the directory with the user's certificate, if
  * any. `bench`, `tune` and `stress` need that directory to connect clients of their own.
  */
 export async function reachCluster(

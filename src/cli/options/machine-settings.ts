@@ -7,13 +7,14 @@ import { badOption, text } from './options.ts';
 
 export const settingsOption = text({
   placeholder: 'json-or-file',
-  rule: 'a JSON object, or a file that has one',
+  rule: 'a JSON object, or the path of a file that contains one',
   test: (value) => value !== '',
 });
 
 export const machineSettings = settingsOption({
   description:
-    'Settings of --machine: a JSON object, or a file with one. They are stored in the log, so include no secrets.',
+    'Settings for --machine: a JSON object, or a file that contains one. They are stored in the log, so do not ' +
+    'include secrets.',
 });
 
 /** Returns the path of the settings file, or undefined if the option is missing or holds the JSON itself. */
@@ -31,7 +32,7 @@ export function readSettings(given: string | undefined, option = '--machine-sett
   try {
     settings = JSON.parse(file === undefined ? given : readFileSync(file, 'utf8'));
   } catch (error) {
-    throw badOption(`${option} needs a JSON object, or a file that has one: ${(error as Error).message}`);
+    throw badOption(`${option} must be a JSON object, or a file that contains one: ${(error as Error).message}`);
   }
   encodeSettings(settings, option); // called only for its checks
   return settings;

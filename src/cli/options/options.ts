@@ -13,8 +13,8 @@ export interface Option<T> {
   /** A switch takes no value, a single option takes one value, and a list takes any number of values. */
   readonly kind: 'switch' | 'single' | 'list';
   /**
-   * How the help text shows the value, such as `host:port`; empty for a switch. Keep it the same in all commands that
-   * have the flag.
+   * How the help text shows the value, such as `host:port`; empty for a switch. If several commands have the same flag,
+   * use the same placeholder in all of them.
    */
   readonly placeholder: string;
   readonly description: string;
@@ -38,7 +38,8 @@ export const refuse = (given: unknown, rule: string): never => {
 export const badOption = (message: string): ScriptoriumError => new ScriptoriumError('BAD_OPTION', message);
 
 /**
- * Parses one value, and throws BAD_OPTION if it is invalid. `named` is the source that the error names, such as a flag.
+ * Parses one value, and throws BAD_OPTION if it is invalid. `named` tells the user where the value came from, such as
+ * the name of a flag. It begins the error message.
  */
 export function parseOption<T>(option: Option<T>, given: unknown, named: string): T {
   try {
@@ -129,7 +130,10 @@ export interface TextRule {
   readonly test: (value: string) => boolean;
 }
 
-/** An address `host:port`. The host is a name, an IPv4 address, or an IPv6 address in brackets. Port 0: any port. */
+/**
+ * An address `host:port`. The host is a name, an IPv4 address, or an IPv6 address in brackets. Port 0 means any free
+ * port.
+ */
 const ADDRESS: TextRule = {
   placeholder: 'host:port',
   rule: 'an address like 127.0.0.1:7101',
@@ -190,7 +194,7 @@ const HOST: TextRule = {
 
 const HOLDER: TextRule = {
   placeholder: 'role/name',
-  rule: 'the holder of a certificate like client/app',
+  rule: "a certificate's role and name, like client/app",
   test: (value) => /^(?:scribe|worker|client|admin)\/[\w.-]+$/.test(value),
 };
 
@@ -200,7 +204,10 @@ const checked = (rule: TextRule, given: unknown): string =>
 const withDefault = (spec: OptionSpec<string | undefined>): string =>
   spec.defaultValue ? `${spec.description} (default ${spec.defaultValue})` : spec.description;
 
-/** Returns a function that declares options with one text that `rule` accepts: `text(ADDRESS)({ description })`. */
+/**
+ * Returns a function that declares an option whose value is a single text that `rule` accepts. For example:
+ * `text(ADDRESS)({ description })`.
+ */
 export const text =
   (rule: TextRule) =>
   <T extends string | undefined = undefined>(spec: OptionSpec<T>): Option<string | NoInfer<T>> => ({
@@ -269,7 +276,9 @@ export function choice<const C extends string>(
   };
 }
 
-/** Declares an option with several of the named values, separated by commas or given with repeated flags. */
+/**
+ * Declares an option that takes any number of `spec.choices`. The user separates them by commas or repeats the flag.
+ */
 export function choices<const C extends string>(spec: {
   readonly description: string;
   readonly choices: readonly C[];

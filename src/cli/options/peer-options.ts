@@ -13,7 +13,7 @@ export const peerOptions = {
   }),
   secretFile: filePath({
     description:
-      'File with the secret from which all certificates are made; whoever has it has full access. Needs --peers.',
+      'File with the secret from which all certificates are derived; the secret grants full access. Needs --peers.',
   }),
 };
 
@@ -31,9 +31,10 @@ export function peersIn<Given extends Settings<typeof peerOptions>>(
   excluded: readonly (keyof Given & string)[],
 ): ByPeers | null {
   const { peers, secretFile } = settings;
-  if ((peers.length === 0) !== (secretFile === undefined)) throw badOption('--peers and --secret-file go together');
+  if ((peers.length === 0) !== (secretFile === undefined))
+    throw badOption('--peers and --secret-file must be given together');
   if (secretFile === undefined) return null;
   const other = excluded.find((name) => [settings[name]].flat().some(Boolean));
-  if (other !== undefined) throw badOption(`--${dashed(other)} does not go with --peers`);
+  if (other !== undefined) throw badOption(`--${dashed(other)} cannot be combined with --peers`);
   return { peers, secretFile };
 }

@@ -8,12 +8,12 @@ const scribes = (description: string) => integer({ description, minimum: 1, maxi
 
 export const quorumNumbers = {
   commitQuorum: scribes(
-    'How many scribes must have a write on disk before it is acknowledged; by default a majority. Needs ' +
+    'How many scribes must have a write on disk before it is acknowledged; by default a majority. Requires ' +
       '--vote-quorum.',
   ),
   voteQuorum: scribes(
-    'How many scribes elect a leader. It must be at least --commit-quorum, and the sum of both must exceed the ' +
-      'number of scribes.',
+    'How many scribes must vote for a leader. It must be at least --commit-quorum, and the sum of both must exceed ' +
+      'the number of scribes.',
   ),
 };
 
@@ -29,13 +29,15 @@ export function chosenNumbers({
   voteQuorum: vote,
 }: Settings<typeof quorumNumbers>): Quorums | null {
   if (commit === undefined && vote === undefined) return null;
-  if (commit === undefined || vote === undefined) throw badOption('--commit-quorum and --vote-quorum go together');
+  if (commit === undefined || vote === undefined)
+    throw badOption('--commit-quorum and --vote-quorum must be given together');
   return { commit, vote };
 }
 
 /** Returns the quorum sizes or `majority`, or null if the user has asked for no change of the quorums. */
 export function chosenQuorums(settings: Settings<typeof quorumChoice>): QuorumChoice | null {
   const numbers = chosenNumbers(settings);
-  if (numbers !== null && settings.majorities) throw badOption('--majorities does not go with numbers');
+  if (numbers !== null && settings.majorities)
+    throw badOption('--majorities cannot be combined with --commit-quorum and --vote-quorum');
   return settings.majorities ? 'majority' : numbers;
 }

@@ -22,7 +22,7 @@ export const zone = identifier({
 /** Options for zones and spare scribes. */
 export const placementOptions = {
   zone,
-  leaderZone: identifier({ description: 'Zone in which the leader should be.' }),
+  leaderZone: identifier({ description: 'Preferred zone for the leader.' }),
   spares: addresses({
     description: 'Blank scribes, started with `scribe --join`, that replace dead scribes automatically.',
   }),
@@ -37,11 +37,11 @@ export const placementOptions = {
 
 /**
  * Declares an option for the duration of a read lease, during which the leader answers reads without asking a quorum
- * (R22). `what` begins the help text. The value is 0 for no lease, or at least `MIN_LEASE_MILLIS`, as in the API.
+ * (R22). `what` is the start of the help text. The value must be 0 (no lease) or at least `MIN_LEASE_MILLIS`.
  */
 export function lease(what: string): Option<number> {
   const option = integer({
-    description: `${what}, for reads without a quorum; 0 for no lease, otherwise at least ${MIN_LEASE_MILLIS}.`,
+    description: `${what}, for reads that need no quorum. Must be 0 (no lease) or at least ${MIN_LEASE_MILLIS}.`,
     defaultValue: 0,
     minimum: 0,
     maximum: MAX_LEASE_MILLIS,
@@ -59,7 +59,7 @@ export function lease(what: string): Option<number> {
 }
 
 export const electionTimeoutMillis = integer({
-  description: 'How long a leader may be silent before another is elected; give all servers the same value.',
+  description: 'How long a leader may be silent before another is elected. Use the same value on all servers.',
   defaultValue: ELECTION_TIMEOUT_MILLIS,
   minimum: ELECTION_TIMEOUT_BOUNDS.min,
   maximum: ELECTION_TIMEOUT_BOUNDS.max,
@@ -86,8 +86,8 @@ export const securityOptions = {
  * server has none.
  *
  * `home` is the server's own directory beside the cluster file, such as `data/a`. Without `--tls`, the certificate is
- * looked for in `home/tls`. `command` is the shell command that makes a certificate for this server, for the error
- * message.
+ * looked for in `home/tls`. `command` is the shell command that makes a certificate for this server. It is quoted in
+ * the error message.
  */
 export async function securityOf(
   settings: Settings<typeof securityOptions>,
@@ -102,13 +102,14 @@ export async function securityOf(
     const others = home === undefined ? null : join(dirname(home), 'tls');
     if (others !== null && existsSync(others) && !existsSync(join(others, 'optional')))
       throw badOption(
-        `this cluster has certificates, but there is none for this server in ${home}/tls; make it with \`${command}\``,
+        `this cluster requires certificates, but this server has none in ${home}/tls; make it with \`${command}\``,
       );
-    if (insecure) log.warn({}, 'there are no certificates: whoever reaches this port can read and change everything');
+    if (insecure)
+      log.warn({}, 'there are no certificates: anyone who can reach this port can read and change everything');
     return { credentials: null, insecure };
   }
   if (insecure) log.warn({ directory }, 'there are certificates, so --insecure has no effect');
-  // On the host where the cluster was made, the authority is at hand, so the server can renew its own certificate.
+  // The host on which the cluster was made has the certificate authority, so a server there renews its own certificate.
   if (home !== undefined) await keepOwnCertificate({ directory, authority: join(dirname(home), 'ca'), log });
   const { credentials } = (await openSecurity(directory, log)).security;
   if (credentials?.isOptional === true)

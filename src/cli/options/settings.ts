@@ -1,4 +1,7 @@
-/** Finds the value of each option: from its flag, else its variable, else the settings file, else its default. */
+/**
+ * Finds the value of each option of a command. The first of these sources that has a value wins: the flag, the
+ * environment variable, the settings file, the default.
+ */
 
 import { existsSync, readFileSync } from 'node:fs';
 import { parse, TomlError } from 'smol-toml';
@@ -27,8 +30,8 @@ export const dashed = (name: string): string => name.replace(/[A-Z]/g, (letter) 
 
 /**
  * Returns the environment variable for a flag, such as `SCRIPTORIUM_DEV_DIR` for `dev --dir`. The name always includes
- * the command. If all commands shared a variable, `bench` could put load on a cluster that the user had set only for
- * `status`.
+ * the command. Otherwise a variable that the user had set for `status` would also apply to `bench`, which could then
+ * put load on a production cluster.
  */
 export const variable = (command: string, name: string): string =>
   `scriptorium-${command}-${dashed(name)}`.replaceAll('-', '_').toUpperCase();

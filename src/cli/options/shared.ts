@@ -32,8 +32,8 @@ export const admin = address({
 
 export const reservedDescriptors = integer({
   description:
-    "File descriptors that are kept for this server's files and outgoing connections, and never given to " +
-    'incoming ones; by default half of the limit (ulimit -n), at most 1024.',
+    "File descriptors to reserve for this server's files and outgoing connections, so that incoming connections " +
+    'cannot use them; by default half of the limit (ulimit -n), at most 1024.',
   minimum: 16,
   maximum: 1_000_000,
 });
@@ -60,7 +60,7 @@ export const tls = directoryPath({
 export const accessOptions = {
   tls,
   peers: addresses({
-    description: 'Addresses of any nodes or scribes, in place of a cluster file. Needs --secret-file.',
+    description: 'Addresses of any nodes or scribes, in place of a cluster file; requires --secret-file.',
   }),
   secretFile: peerOptions.secretFile,
 };
@@ -83,8 +83,8 @@ export const isClusterGiven = ({ cluster: file, peers = [], secretFile }: Cluste
   (file ?? peers[0] ?? secretFile) !== undefined;
 
 /**
- * Returns the cluster file, and the credentials for the cluster. With `--peers` there is no such file, so the peers are
- * asked for its contents. The credentials are never closed, and serve until the process ends.
+ * Returns the contents of the cluster file, and the credentials for the cluster. With `--peers` there is no such file,
+ * so the same information is fetched from the peers. The credentials stay open until the process exits.
  */
 export async function readCluster(settings: ClusterAccess): Promise<{ file: ClusterFile; access: Access }> {
   const { cluster: path = DEFAULT_CLUSTER_FILE, tls, peers = [], secretFile } = settings;
@@ -113,8 +113,8 @@ export async function readContacts(settings: ClusterAccess, named: readonly stri
 }
 
 /**
- * The value of `--machine` that selects the built-in state machine for named logs. It is also that module's import
- * name.
+ * The value of `--machine` that selects the built-in state machine for named logs. Programs import the named logs under
+ * the same name.
  */
 const NAMED_LOGS_PACKAGE = 'scriptorium/logs';
 
@@ -129,7 +129,10 @@ export const machineOption = filePath({
   description: `State-machine module, or ${NAMED_LOGS_PACKAGE} for named logs; by default the key-value store.`,
 });
 
-/** Resolves the value `given` of the flag `option` to a module. Rejects with BAD_OPTION if there is no such file. */
+/**
+ * Returns the state-machine module that `given` names. Rejects with BAD_OPTION if there is no such file. `option` is
+ * the flag's name, for the error message.
+ */
 export async function machineAt(option: string, given: string): Promise<MachineModule> {
   if (given === NAMED_LOGS_PACKAGE) return (await import('../../apps/logs/module.ts')).NAMED_LOGS;
   if (!existsSync(given)) throw badOption(`${option}: there is no file ${given}`);

@@ -7,9 +7,9 @@ import { isDeepStrictEqual } from 'node:util';
 import { parse } from 'smol-toml';
 import { badOption } from './options.ts';
 
-/** Ends each line that `tune` has added. */
+/** The suffix of each line that `tune` has added. */
 const ADDED = ' # set by tune --apply';
-/** Begins each line of the user's that `tune` has commented out. */
+/** The prefix with which `tune` comments out a line that the user wrote. */
 const REPLACED = '# before tune --apply: ';
 
 const linesOf = (text: string): string[] => text.split(/(?<=\n)/);
@@ -44,13 +44,13 @@ export function withTuned(text: string, table: string, key: string, value: numbe
   if (isDeepStrictEqual(tablesIn(changed), { ...tables, [table]: { ...tables?.[table], [key]: value } }))
     return changed;
   throw badOption(
-    `${key} cannot be set in settings.toml: write its table as [${table}], with one plain key in each line`,
+    `cannot set ${key} in settings.toml; write the table with the header [${table}] and one unquoted key per line`,
   );
 }
 
 /**
  * Returns `text` without the lines that `withTuned` has added. A line that was commented out is restored only if the
- * added line still follows it. Otherwise the user has chosen another value in the meantime.
+ * added line still follows it. If the added line is gone, the user has since chosen another value, which must stay.
  */
 export const withoutTuned = (text: string): string =>
   linesOf(text)

@@ -14,14 +14,15 @@
  * - It copies entries from other scribes, when it is far behind (fetch.ts) or its disk is damaged (repair.ts).
  *
  * Most appends never reach `step`. While the scribe simply follows its leader, the driver hands the leader's link to
- * native code, the fast path. `grant` gives that code the core's state, and `absorb` takes over what it has done.
+ * native code, the fast path. `grant` gives the core's state to the fast path, and `absorb` later updates the core with
+ * the fast path's progress.
  *
  * Guarantees:
  * - Term and vote are durable before the scribe sends a message that depends on them (R3).
  * - An acknowledgement covers only entries that are durable and known to equal the leader's (R14).
  * - After the term has risen, nothing is acknowledged in the old term (R4).
  * - An entry that the scribe knows to be committed is never truncated for a leader (R31).
- * - A message that makes no sense is ignored or refused. It never makes an assertion fail.
+ * - An invalid message is ignored or refused. It never makes an assertion fail.
  */
 
 import { assert } from '../assert.ts';
@@ -90,7 +91,7 @@ export class ScribeCore {
   #commit: EntryId;
   /** Vote requests that wait until no writes are in progress (R4). Oldest first, one per candidate. */
   #waitingVotes: { from: PeerKey; request: VoteRequest | TransferVoteRequest }[] = [];
-  /** The highest index acknowledged to the current leader. 0 for a new leader. Avoids repeated acknowledgements. */
+  /** The highest index acknowledged to the current leader, or 0. Kept to avoid repeating an acknowledgement. */
   #acknowledged: Index = 0;
   #disbelieved: WorkerIdentity | null = null;
   /** How long the last fsync took. Replies report it for the leader's metrics. */
@@ -100,7 +101,10 @@ export class ScribeCore {
   #repairs: readonly Batch[] = [];
   #now: number;
 
-  /** `canTruncateFrom` returns false for an index inside a stored batch. The core does not know where batches begin. */
+  /**
+   * The log can be truncated only where a batch begins, and the core does not know where stored batches begin. So the
+   * driver supplies `canTruncateFrom`, which returns false for an index in the middle of a batch.
+   */
   constructor(start: ScribeStart, options: ScribeOptions, now: number, canTruncateFrom = (_index: Index) => true) {
     this.#canTruncateFrom = canTruncateFrom;
     this.#log = new ScribeLog(start);
@@ -113,8 +117,8 @@ export class ScribeCore {
     this.#maxLeaseMillis = options.maxLeaseMillis;
     this.#commit = start.commit.index < start.logStart.index ? start.logStart : start.commit;
     this.#now = now;
-    // A crash may have come between storing a snapshot and dropping the entries that it covers, so drop them now.
-    // Membership need not be checked: the snapshot was only stored because this disk was a member.
+    // The scribe may have crashed after storing a snapshot but before dropping the entries it covers, so drop them now.
+    // There is no need to check `mayStore`, which was checked when the snapshot was stored.
     if (start.snapshot !== null) this.#dropCovered(start.snapshot);
   }
 
@@ -140,14 +144,14 @@ export class ScribeCore {
   get membershipState(): MembershipState {
     return this.#membership.membershipState;
   }
-  /** True if this disk may store entries and snapshots. A disk that is no member must not collect a log (R26). */
+  /** True if this scribe may store entries and snapshots. A disk outside the cluster must store neither (R26). */
   get mayStore(): boolean {
     return this.#membership.mayStore;
   }
-  /** True if the scribe may adopt this snapshot. False if it is outdated, or contradicts a committed entry. */
+  /** True if the log may start at this snapshot. False if it is outdated or contradicts a committed entry. */
   takes({ id }: SnapshotBase): boolean {
     const { terms } = this.#log;
-    // Terms never decrease along a log. So a snapshot with a later index but an earlier term is from another log.
+    // Terms never decrease along a log. A snapshot beyond the commit index with an older term is from a different log.
     const isSound = id.index > this.#commit.index ? id.term >= this.#commit.term : terms.holds(id);
     return this.mayStore && isSound && id.index >= terms.base.index && !this.#jumpsTooFar(id.term);
   }
@@ -156,7 +160,7 @@ export class ScribeCore {
     const leader = this.#heard.leader;
     return leader?.linked === true ? leader.identity : null;
   }
-  /** Progress in following the leader; null without a link to one. `agreed` is the last index to acknowledge. */
+  /** The progress in following the leader, or null without a link to a leader. For `agreed`, see `#agreed`. */
   get following(): (Pick<Leader, 'heardAt' | 'leaderTimeoutMillis' | 'commit'> & { readonly agreed: Index }) | null {
     const { leader } = this.#heard;
     return leader?.linked === true ? { ...leader, agreed: this.#agreed(leader).index } : null;
@@ -175,8 +179,8 @@ export class ScribeCore {
   }
 
   /**
-   * The leader whose appends the fast path may take until the next step. The fast path can only extend the log within
-   * one term. So this is null unless the log ends with entries of that leader, and the scribe has nothing else to do.
+   * The leader whose appends the fast path may handle until the next step, or null. The fast path can only extend the
+   * log within one term, so the log must already end with that leader's entries. The scribe must be otherwise idle.
    */
   get fastPathLeader(): Readonly<Leader> | null {
     const { leader } = this.#heard;
@@ -187,7 +191,7 @@ export class ScribeCore {
     return isBusy || !this.#hardState.isDurable ? null : leader;
   }
 
-  /** The state from which the fast path continues. `unfinished` lists the journal writes that are not durable yet. */
+  /** Returns the state from which the fast path starts. `unfinished` lists the writes that are not durable yet. */
   grant(leader: Readonly<Leader>, unfinished: readonly { write: number; writeSequence: number }[]): FastPathGrant {
     assert(leader === this.#heard.leader, 'the fast path serves the current leader');
     assert(this.#hardState.isDurable, 'the fast path starts only when term and vote are durable');
@@ -207,9 +211,9 @@ export class ScribeCore {
   }
 
   /**
-   * Updates the core with what the fast path has done, as if the core had done it. Call it before the next step. Each
-   * reported write gets the next write number, and the writes up to `durableWrite` are durable. `now` must not be
-   * earlier than the time of the report.
+   * Updates the core with what the fast path has done, as if the core had done it. Call it before the next step. The
+   * core numbers its writes, and gives each write in `progress` the next number. The writes up to number `durableWrite`
+   * are durable. `now` must not be earlier than the time at which `progress` was reported.
    */
   absorb(progress: FastPathProgress, durableWrite: number, now: number): void {
     const { leader } = this.#heard;
@@ -386,7 +390,7 @@ export class ScribeCore {
 
   /**
    * Answers the waiting vote requests once no write is in progress, so that the candidate's log is compared with the
-   * log on disk (R4). While a leader is live, the answer is a refusal, which need not wait.
+   * log on disk (R4). While the current leader is alive, a request is refused anyway, so it is answered immediately.
    */
   #answerVotes(): void {
     for (let next = this.#waitingVotes[0]; next !== undefined; next = this.#waitingVotes[0]) {
@@ -424,7 +428,10 @@ export class ScribeCore {
     if (fresh === 0 || message.echo) this.#reply(leader);
   }
 
-  /** The full disk cannot store these entries (S27). Do not report a log conflict: the leader would resend them. */
+  /**
+   * Handles an append that could not be stored because the disk is full (S27). The reply reports no log conflict,
+   * because a conflict would make the leader resend the entries.
+   */
   #onUnstored(from: PeerKey, message: Append): void {
     const leader = this.#heardLeader(from, message);
     if (leader !== null) this.#reply(leader);
@@ -435,7 +442,7 @@ export class ScribeCore {
     const identity = this.#workerOf(from);
     if (identity?.incarnation !== message.incarnation || this.#rejectsFarTerm(message.term, identity)) return null;
     if (!this.#membership.mayStore) {
-      // If the disk cannot read its configuration, a probe reply tells the leader, which then sends a copy (R29).
+      // If this scribe cannot read its configuration, the probe reply says so, and the leader sends a copy (R29).
       if (this.#membership.needsConfiguration) this.#send(from, this.#answerProbe(0));
       return null;
     }
@@ -463,8 +470,8 @@ export class ScribeCore {
   }
 
   /**
-   * Stores batches of the leader's log that follow the entry `prev`. They come from the leader, or from another scribe
-   * (R16). Returns how many batches were new, or 'conflict' if this log lacks `prev`.
+   * Stores batches of the leader's log that follow the entry `prev`. The batches come from the leader or from another
+   * scribe (R16). Returns how many batches were new, or 'conflict' if this log does not contain `prev`.
    */
   #accept(leader: Leader, prev: EntryId, batches: readonly Batch[]): number | 'conflict' {
     assert(leader.term === this.#hardState.current.term, 'entries are stored only for the leader of the current term');
@@ -475,13 +482,13 @@ export class ScribeCore {
     const match = matchBatches(this.#log.terms, prev, batches);
     if (match.kind === 'conflict') return 'conflict';
     if (match.truncateFrom !== null) {
-      // A leader never changes its own log, so a message that replaces entries of this same leader is faulty.
+      // A leader never rewrites its log, so a message that replaces entries known to match the leader's is faulty.
       if (match.truncateFrom <= leader.matched.index) return 0;
       if (match.truncateFrom <= this.#commit.index) {
         this.#reportCommitConflict(leader);
         return 0;
       }
-      // Two logs that share an entry share its whole batch, so only a faulty peer replaces a part of a batch.
+      // Two logs that share an entry share its whole batch, so only a faulty peer asks to replace part of a batch.
       if (!this.#canTruncateFrom(match.truncateFrom)) return 0;
       this.#log.truncateFrom(match.truncateFrom);
       this.#repair.forgetDropped();
@@ -500,7 +507,7 @@ export class ScribeCore {
     this.#send(key, { kind: 'commitConflict', term, incarnation: identity.incarnation, committed: this.#commit });
   }
 
-  /** Raises the commit index to the leader's, but only over entries that are known to equal the leader's. */
+  /** Raises the commit index to the leader's, but not beyond the last entry that is known to match the leader's log. */
   #learnCommit(leader: Leader, message: Append, hasNewBatches: boolean): void {
     const commit = Math.min(message.commit, leader.matched.index);
     if (commit <= this.#commit.index) return;
@@ -509,22 +516,22 @@ export class ScribeCore {
     if (hasNewBatches || !message.echo) this.#log.saveCommitHint(this.#commit);
   }
 
-  /** Drops the entries that a snapshot on this disk covers. The snapshot is committed, so it wins over the log. */
+  /** Drops the entries that a stored snapshot covers. If the log disagrees, the committed snapshot wins. */
   #dropCovered(snapshot: SnapshotBase): void {
     const { id } = snapshot;
     if (id.index < this.#log.terms.base.index) return;
-    // The snapshot's term has had a leader. Move to that term, since an earlier leader may lack the snapshot's entries.
+    // Adopt the snapshot's term, to refuse leaders of earlier terms. They may not have the snapshot's entries.
     if (id.term > this.#hardState.current.term) this.#adopt({ term: id.term, votedFor: null });
     if (id.index > this.#commit.index) this.#commit = id;
     this.#log.startAfter(snapshot);
-    // Only a faulty peer sends a snapshot that replaces entries of the current leader. Nothing is known to match then.
+    // If the snapshot has replaced entries that matched the leader's log, a peer is faulty. Forget the match.
     const { leader } = this.#heard;
     if (leader !== null && leader.matched.index > this.#log.tail.index) leader.matched = ORIGIN;
     this.#repair.forgetDropped();
     this.#fetch.stop();
   }
 
-  /** The leader says to copy the log up to `message.upTo` from another scribe, unless this log has that entry. */
+  /** Handles the leader's request to copy the log up to `message.upTo` from another scribe. */
   #onFetch(from: PeerKey, message: Fetch): void {
     const { leader } = this.#heard;
     if (leader?.key !== from || leader.term !== message.term || message.term !== this.#hardState.current.term) return;
@@ -540,12 +547,13 @@ export class ScribeCore {
   }
 
   /**
-   * The last entry that may be acknowledged: it is durable, equals the leader's, and no uncommitted entry up to it is
-   * damaged. A copy that cannot be read must not count towards a commit (R29).
+   * Returns the last entry that may be acknowledged. The entries up to it must be durable and match the leader's log.
+   * The uncommitted ones must also be undamaged, because an unreadable copy must not count towards a commit (R29).
    */
   #agreed(leader: Leader): EntryId {
     const { terms, durableTail } = this.#log;
-    // A snapshot has moved the start of the log past the matched entry. The leader's log may not reach that far.
+    // A snapshot has moved the start of the log past the matched entry. The leader's log may not reach the new start,
+    // so acknowledge only the matched entry.
     if (leader.matched.index < terms.base.index) return leader.matched;
     const held = Math.min(leader.matched.index, durableTail.index);
     const lost = this.#repair.firstIn(this.#commit.index + 1, held);
@@ -580,7 +588,7 @@ export class ScribeCore {
     return { kind: 'appendReply', term, incarnation, durable, conflict, round, leaseMillis, fsyncMicros };
   }
 
-  /** Changes term or vote. A higher term ends everything that was done for the leader of the old term. */
+  /** Changes the term or the vote. A higher term also forgets the old leader, and stops any fetch that it requested. */
   #adopt(hardState: HardState): void {
     if (hardState.term > this.#hardState.current.term) {
       this.#heard.forget();
@@ -589,15 +597,15 @@ export class ScribeCore {
     this.#hardState.save(hardState);
   }
 
-  /** True if the term is so far ahead that accepting such terms would soon exhaust the range of terms (P26). */
+  /** True if `term` is implausibly far ahead. Accepting such jumps would soon exhaust the range of terms (P26). */
   #jumpsTooFar(term: Term): boolean {
     return term - this.#hardState.current.term > MAX_TERM_JUMP;
   }
 
   /**
-   * True if a worker's message must be ignored because its term is implausibly far ahead (P26). A scribe that hears no
-   * leader may really be that far behind. So it raises its own term by the largest plausible step, and after a few
-   * more messages it is close enough to accept them.
+   * Returns true if a worker's message must be ignored because its term is implausibly far ahead (P26). However, a
+   * scribe without a live leader may really be that far behind. Such a scribe raises its own term by MAX_TERM_JUMP for
+   * each ignored message, until it is close enough to accept the worker's messages.
    */
   #rejectsFarTerm(term: Term, worker: WorkerIdentity): boolean {
     if (!this.#jumpsTooFar(term)) return false;

@@ -1,7 +1,8 @@
 /**
  * The current leader, as a scribe sees it. A worker that is cut off from a healthy leader must not be able to depose
- * that leader. So the scribe votes for nobody else while the leader is live (R8) or holds a lease (R22). The scribe
- * also tells the workers when a leader appears and when its link closes, so that a failover starts at once (R9).
+ * that leader. So the scribe votes for no other worker while the leader is live (R8) or holds a lease (R22). The scribe
+ * also notifies the workers when a new leader appears, and when the leader's link closes. The second notice lets a
+ * failover start immediately (R9).
  */
 import { assert } from '../assert.ts';
 import type { Peer, ScribeOptions, Send } from '../effects.ts';
@@ -15,13 +16,16 @@ export interface Leader {
   readonly term: Term;
   /** When the leader's last message arrived. */
   heardAt: number;
-  /** False while the leader's link is closed. The leader does not count as live then. */
+  /** False while the leader's link is closed. A leader without a link does not count as live. */
   linked: boolean;
-  /** Up to this entry, the scribe's log is known to equal the leader's. It is never beyond the end of the log. */
+  /** The scribe's log is known to equal the leader's log up to this entry. The entry is never beyond the log's end. */
   matched: EntryId;
-  /** The commit index that the leader last reported. The scribe may lack entries up to it. */
+  /** The commit index that the leader last reported. The scribe's own log may end before this index. */
   commit: Index;
-  /** The highest ReadIndex round that the leader has sent (R19). It never decreases. Replies repeat it. */
+  /**
+   * The highest round number that the leader has sent. The leader starts a new round to confirm for a read that it
+   * still leads, and the scribe's replies repeat the number (R19).
+   */
   round: number;
   /** The lease that the scribe last granted this leader, in milliseconds (R22). */
   leaseMillis: number;
@@ -29,20 +33,24 @@ export interface Leader {
   leaderTimeoutMillis: number;
 }
 
-/** The fields of an append that describe the leader, as opposed to its log. */
+/** The fields of an append that describe the leader, as opposed to the fields about log entries. */
 type Heard = Pick<Append, 'term' | 'commit' | 'round' | 'leaseMillis' | 'leaderTimeoutMillis'>;
 
 type Peers = ReadonlyMap<PeerKey, Peer>;
 
 /**
- * The lease that a scribe grants a leader: a promise to vote for nobody else until the lease ends (R22), even if the
- * link closes (R9). Leases are not stored: a restarted scribe assumes that it has granted the longest one (R10).
+ * The lease that a scribe grants a leader: a promise to vote for no other worker until the lease expires (R22), even if
+ * the leader's link closes (R9). Leases are not stored on disk. So after a restart, a scribe assumes that it has just
+ * granted the longest possible lease (R10).
  */
 class VotePromise {
   readonly #maxMillis: number;
   /** When the promise ends. It never moves to an earlier time. */
   #until = Number.NEGATIVE_INFINITY;
-  /** Term of the leader that got the promise. Only that leader or a later one can release the scribe from it. */
+  /**
+   * Term of the leader that got the promise. Only that leader or a later one can release the scribe from the promise,
+   * by asking another worker to take over.
+   */
   #term: Term;
 
   /** `term` was recovered from disk. A lease from before the restart belongs to this term or an earlier one. */
@@ -68,7 +76,10 @@ class VotePromise {
     this.#term = term;
   }
 
-  /** True if the lease forbids a vote. `askedIn`: term of the leader that asked the candidate to take over, or null. */
+  /**
+   * True if the lease forbids a vote. If a leader has asked the candidate to take over, `askedIn` is that leader's
+   * term. Otherwise `askedIn` is null.
+   */
   forbids(askedIn: Term | null, now: number): boolean {
     return now < this.#until && (askedIn === null || askedIn < this.#term);
   }
@@ -78,7 +89,10 @@ export class CurrentLeader {
   readonly #leaderTimeoutMillis: number;
   readonly #promise: VotePromise;
   #leader: Leader | null = null;
-  /** When to tell the workers that the leader is gone: not before the leader's lease has ended. */
+  /**
+   * When to tell the workers that the leader is gone. Set if the leader's link closes during a lease, because no
+   * election can succeed before the lease expires.
+   */
   #noticeAt = Number.POSITIVE_INFINITY;
 
   constructor(options: ScribeOptions, term: Term, now: number) {
@@ -93,12 +107,12 @@ export class CurrentLeader {
     return this.#noticeAt;
   }
 
-  /** True if the scribe must refuse to vote. `askedIn`: term of a leader that hands over to the candidate, or null. */
+  /** True if the scribe must refuse to vote. For `askedIn`, see `VotePromise.forbids`. */
   forbids(askedIn: Term | null, now: number): boolean {
     return (askedIn === null && this.#isLive(now)) || this.#promise.forbids(askedIn, now);
   }
 
-  /** The leader as a probe reply describes it. */
+  /** Describes the leader for the reply to an election probe. Returns null if no leader is known. */
   shown(now: number): ProbeReply['leader'] {
     if (this.#leader === null) return null;
     const { identity, term, heardAt } = this.#leader;
@@ -128,7 +142,8 @@ export class CurrentLeader {
   hear(leader: Leader, { commit, round, leaseMillis, leaderTimeoutMillis, term }: Heard, now: number): void {
     assert(leader === this.#leader && term === leader.term, 'only the current leader renews its timeout and lease');
     leader.heardAt = now;
-    // The leader sets its own heartbeat interval. A timeout shorter than that would expire between heartbeats (R8).
+    // The leader chooses its own heartbeat interval, so the scribe's configured timeout might expire between two
+    // heartbeats. Use the timeout that the leader announces if that is longer (R8).
     leader.leaderTimeoutMillis = Math.max(
       this.#leaderTimeoutMillis,
       Math.min(leaderTimeoutMillis, MAX_LEADER_TIMEOUT_MILLIS),
@@ -158,19 +173,22 @@ export class CurrentLeader {
     return false;
   }
 
-  /** Returns true if the leader's link is closed and its lease has just ended, so that the workers must be told. */
+  /**
+   * Returns true if the scribe must now tell the workers that the leader is gone: the leader's link is still closed,
+   * and its lease has just expired.
+   */
   tick(now: number): boolean {
     if (now < this.#noticeAt) return false;
     this.#noticeAt = Number.POSITIVE_INFINITY;
     return this.#leader?.linked === false;
   }
 
-  /** Tells a worker that has just connected who leads. */
+  /** Returns the message that tells a newly connected worker who leads. Returns none unless the leader is live. */
   welcome(to: PeerKey, peer: Peer, now: number): readonly Send[] {
     return peer.role === 'worker' && this.#isLive(now) ? this.#notices([to]) : [];
   }
 
-  /** Tells all other workers who leads. */
+  /** Returns the messages that tell all workers except the leader who leads. */
   announce(peers: Peers): readonly Send[] {
     return this.#notices(workersOf(peers).filter((to) => to !== this.#leader?.key));
   }
@@ -186,7 +204,10 @@ export class CurrentLeader {
   }
 }
 
-/** Tells all workers that the leader is gone (R9). The message also gives each worker its turn for an election. */
+/**
+ * Returns the messages that tell all workers that the leader is gone (R9). Each message has a `turn`, which is the
+ * worker's place in the order in which the workers may start elections.
+ */
 export function announceLeaderGone(peers: Peers, answer: ProbeReply): readonly Send[] {
   // Workers start their elections one after another. Sort them, so that all scribes announce the same order.
   const workers = workersOf(peers).sort();

@@ -1,7 +1,8 @@
 /**
- * Serves this scribe's durable log to workers and scribes that catch up. A reader names the entry before the entries
- * that it wants, and gets entries only if this log contains that entry (R6). If the disk cannot read the next entries,
- * the reply says so. It never claims that the log ends there, or a candidate could skip a committed entry (R29).
+ * Serves this scribe's durable log to workers and scribes that are catching up. A reader asks for the entries after a
+ * given entry, `prev`, and gets them only if this log contains `prev` (R6). If the requested entries are damaged on
+ * disk, the reply says so. It must not claim that the log ends at `prev`, because a candidate would then miss a
+ * committed entry (R29).
  */
 
 import { assert } from '../assert.ts';
@@ -19,14 +20,14 @@ const MAX_READ_BYTES = 4 * 1024 * 1024;
 interface Pending {
   readonly to: PeerKey;
   readonly read: Read;
-  /** `ScribeLog.truncations` when the read began. If it has changed, the result may hold replaced entries. */
+  /** The log's count of truncations when the read began. If the count changes, the read may return replaced entries. */
   readonly truncations: number;
 }
 
 export class ScribeReads {
   readonly #log: ScribeLog;
   readonly #repair: ScribeRepair;
-  /** By the token of the journal read. At most `MAX_CATCH_UP_READS` for each peer. */
+  /** The reads in progress, keyed by the token of their journal read. At most `MAX_CATCH_UP_READS` for each peer. */
   readonly #pending = new Map<number, Pending>();
   #nextToken = 1;
 
@@ -35,14 +36,18 @@ export class ScribeReads {
     this.#repair = repair;
   }
 
-  /** Returns either a reply to send at once, or a journal read whose result must be passed to `answer`. */
+  /**
+   * Handles a peer's read request. Returns either a reply to send immediately, or a journal read for the driver to
+   * perform. The driver must pass the result of that read to `answer`.
+   */
   request(to: PeerKey, read: Read, commit: EntryId): { send: Send | null; read: ReadLog | null } {
     const now = (outcome: ReadReply['outcome'], hint: EntryId = ORIGIN) => ({
       send: { to, message: reply(read, outcome, [], hint, commit) },
       read: null,
     });
     const { terms, durableTail } = this.#log;
-    // If the logs differ at the very start of this log, no earlier entry is left to offer as a hint. Report `gone`.
+    // If this log does not contain `prev`, the reply is normally `conflict`, with an earlier entry to retry from. At
+    // the very start of this log there is no earlier entry, so the reply is `gone`.
     const isAtStart = read.prev.index === terms.base.index && !terms.holds(read.prev);
     if (read.prev.index < terms.base.index || isAtStart) return now('gone', terms.base);
     if (read.asOf !== null && !this.#holdsDurably(read.asOf)) return now('unable');
@@ -60,11 +65,12 @@ export class ScribeReads {
     const range = { token, from: read.prev.index + 1, to: damaged === null ? last : damaged - 1, maxBytes };
     assert(range.from > terms.base.index && range.from <= range.to, 'a read covers entries that are in the log');
     assert(range.to <= durableTail.index, 'only durable entries are served');
-    // Only committed batches may be stubs. A worker that becomes leader must replicate the others with their content.
+    // Send stubs only for committed batches. The reader may become leader, and must then replicate the uncommitted
+    // batches with their full content.
     return { send: null, read: read.takesStubs === true ? { ...range, stubsThrough: commit.index } : range };
   }
 
-  /** Turns the result of a journal read into the reply. Returns nothing if the reader's link has ended meanwhile. */
+  /** Turns the result of a journal read into the reply. Returns no reply if the reader's link has closed since. */
   answer(token: number, batches: readonly Batch[], commit: EntryId): readonly Send[] {
     const pending = this.#pending.get(token);
     if (pending === undefined) return [];

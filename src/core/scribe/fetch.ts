@@ -1,8 +1,8 @@
 /**
  * Copies entries from another scribe, when this scribe is so far behind that the leader no longer has them in memory
- * (R16). The leader names a source and a committed entry `upTo`. The source answers only if its log contains `upTo`,
- * so everything it sends belongs to the leader's log. To bound memory, each chunk must be durable before the next one
- * is requested. If anything goes wrong, the fetch just ends, and the leader names another source.
+ * (R16). The leader names a source scribe and a committed entry, `upTo`. The source sends entries only if its log
+ * contains `upTo`, which proves that its log matches the leader's up to that entry. To limit memory use, each chunk
+ * must be durable before the next is requested. After any failure the fetch stops, and the leader names another source.
  */
 
 import { assert } from '../assert.ts';
@@ -17,11 +17,11 @@ const CHUNK_BYTES = 128 * 1024;
 interface Task {
   readonly source: PeerKey;
   readonly upTo: EntryId;
-  /** The entry after which the next chunk begins. It steps back until the source's log contains it. */
+  /** The entry after which the next chunk begins. If it is not in the source's log, an earlier entry is tried. */
   prev: EntryId;
   /** Number of the request that awaits its reply. Null if the next request has not been sent yet. */
   request: number | null;
-  /** When to stop waiting for this scribe. The leader then names another scribe to read from. */
+  /** The time at which to stop waiting for the source. The leader then names another source. */
   deadline: number;
 }
 
@@ -55,17 +55,17 @@ export class ScribeFetch {
     this.#task = null;
   }
 
-  /** The scribe that serves the missing entries has reconnected. The request on the old link is lost: repeat it. */
+  /** Call this when a link to `peer` opens. If `peer` is the source, the request on its old link is sent again. */
   linkUp(peer: PeerKey): void {
     if (this.#task?.source === peer) this.#task.request = null;
   }
 
-  /** Part of a large reply has arrived, so the source is alive and gets a new deadline. */
+  /** Call this when part of a large reply has arrived. The source is then alive, so the deadline is extended. */
   moving(from: PeerKey, now: number): void {
     if (this.#task?.source === from) this.#task.deadline = now + this.#timeoutMillis;
   }
 
-  /** Returns the batches to store and the entry before them. Null if the reply has none that can be used. */
+  /** Handles a reply. Returns the batches to store and the entry before them, or null if no batch is usable. */
   receive(from: PeerKey, reply: ReadReply, now: number): { prev: EntryId; batches: readonly Batch[] } | null {
     const task = this.#task;
     if (task === null || task.source !== from || task.request !== reply.request) return null;

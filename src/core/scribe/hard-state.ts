@@ -34,12 +34,12 @@ export class OwnHardState {
 
   save(hardState: HardState): void {
     assert(hardState.term > this.#current.term, 'term and vote are saved only when the term rises');
-    this.retract(); // the scribe must not acknowledge entries in the old term any more (R4)
+    this.retract(); // acknowledgements from the old term must no longer be sent (R4)
     this.#current = hardState;
     this.#hardStateWrite = this.#log.saveHardState(hardState);
   }
 
-  /** Returns the reply if it may be sent now. Otherwise keeps it for `release`, and returns nothing. */
+  /** Returns the reply in an array if it may be sent now. Otherwise keeps it for `release`, and returns no replies. */
   hold(send: Send): readonly Send[] {
     if (this.#hardStateWrite <= this.#log.durableWrite) return [send];
     assert((this.#held.at(-1)?.write ?? 0) <= this.#hardStateWrite, 'held replies are in the order of their writes');
@@ -47,7 +47,7 @@ export class OwnHardState {
     return [];
   }
 
-  /** Drops the held acknowledgements, but not the held vote replies. Returns true if there were any. */
+  /** Drops the held replies to appends, but keeps the held vote replies. Returns true if it dropped any. */
   retract(): boolean {
     const kept = this.#held.filter(({ send }) => send.message.kind !== 'appendReply');
     const any = kept.length < this.#held.length;

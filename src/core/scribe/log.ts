@@ -1,9 +1,10 @@
 /**
  * A scribe's view of its log: the term of each entry, the configurations, and how much of the log is durable. The
- * entries themselves are only in the journal. Each change takes effect here at once and queues a record for the
- * journal. These writes are numbered 1, 2, 3 … and complete in that order.
+ * entries themselves are only in the journal. Each change takes effect in this view immediately, and queues a record to
+ * be written to the journal. These writes are numbered 1, 2, 3 … and complete in that order.
  *
- * Invariant: `terms.base.index ≤ durableTail.index ≤ tail.index`.
+ * Invariant: `terms.base.index ≤ durableTail.index ≤ tail.index`. `terms.base` is the last entry that log compaction
+ * has dropped.
  */
 import { assert } from '../assert.ts';
 import type { Persist, ScribeStart } from '../effects.ts';
@@ -22,8 +23,9 @@ import {
 } from '../types.ts';
 
 /**
- * The configuration in force at the start of the log. Its entry was dropped, so only the snapshot has it. Without that
- * snapshot, it counts as unreadable.
+ * Returns the configuration in force at the start of the log, or an empty list if no entries were dropped yet. The
+ * configuration's entry was dropped, so only the snapshot that ends at `logStart` has it. If the scribe does not have
+ * that snapshot, the configuration is returned as unreadable (null).
  */
 function baseConfiguration({ snapshot, logStart }: ScribeStart): readonly FoundConfiguration[] {
   if (logStart.index === 0) return [];
@@ -39,11 +41,11 @@ export class ScribeLog {
   #written = 0;
   /** Number of the last write that is durable. It never decreases, and never exceeds `#written`. */
   #durableWrite = 0;
-  /** The entries up to this index survive a crash. A truncation lowers it at once. */
+  /** The entries up to this index survive a crash. A truncation lowers the index before it is itself durable. */
   #durableIndex: Index;
   /** Appends in progress, oldest first: the number of each write, and how far the log is durable after that write. */
   #inFlight: { write: number; tailIndex: Index }[] = [];
-  /** The configuration at the start of the log, and all configuration entries in it, in ascending order. */
+  /** The configuration in force at the start of the log, followed by all configuration entries of the log in order. */
   #configurations: FoundConfiguration[];
   #truncations = 0;
 
@@ -69,7 +71,7 @@ export class ScribeLog {
     return this.#durableWrite;
   }
 
-  /** True if no journal write is in progress. Votes wait for that, because they rely on the log on disk (R4). */
+  /** True if no journal write is in progress. The scribe votes only then, because a vote relies on the disk (R4). */
   get drained(): boolean {
     return this.#durableWrite === this.#written;
   }
@@ -84,7 +86,7 @@ export class ScribeLog {
     return this.#configurations.findLast((found): found is LoggedConfiguration => found.configuration !== null);
   }
 
-  /** True if the disk cannot read the newest configuration. The scribe then does not know who is a member (R29). */
+  /** True if the newest configuration is unreadable on disk. The scribe then does not know who is a member (R29). */
   get isConfigurationLost(): boolean {
     return this.#configurations.at(-1)?.configuration === null;
   }
@@ -100,7 +102,7 @@ export class ScribeLog {
     this.#inFlight.push({ write: this.#written, tailIndex: this.tail.index });
   }
 
-  /** Notes a write that the fast path has already given to the journal. After it, the log ends at `tailIndex`. */
+  /** Notes a write that the fast path has already given to the journal. The write extends the log to `tailIndex`. */
   extend(tailIndex: Index, term: Term): void {
     assert(term === this.tail.term, 'the fast path extends the log only within the term of its last entry');
     this.terms.append(tailIndex - this.tail.index, term);
@@ -112,7 +114,10 @@ export class ScribeLog {
     return this.#inFlight.findLast((entry) => entry.write <= write)?.tailIndex ?? this.#durableIndex;
   }
 
-  /** True if a log that has `prev` and these batches cannot contain `terms.base`, the last entry dropped here. */
+  /**
+   * True if an append of `batches` after the entry `prev` shows that the sender's log cannot contain `terms.base`, the
+   * last entry that this scribe has dropped.
+   */
   contradictsStart(prev: EntryId, batches: readonly Batch[]): boolean {
     const { base } = this.terms;
     const ends = batches.map((batch) => ({ index: lastIndex(batch), term: batch.term }));
@@ -140,8 +145,8 @@ export class ScribeLog {
   }
 
   /**
-   * Makes the log start after the last entry that a durable snapshot covers. If the log starts there already, a damaged
-   * snapshot has been stored again, and only its configuration is new to the scribe.
+   * Makes the log start after the last entry that a durable snapshot covers. The log may start there already, if the
+   * snapshot replaces a damaged copy of itself. In that case, only the configuration is taken from the snapshot.
    */
   startAfter({ id, configuration }: SnapshotBase): void {
     assert(id.index >= this.terms.base.index, 'the start of the log never moves back');
@@ -150,9 +155,9 @@ export class ScribeLog {
   }
 
   /**
-   * Drops all entries up to `id`. If the log does not contain that entry, the whole log is dropped: it is too short, or
-   * its end comes from a leader that was deposed. A crash between the writes does no harm, because the scribe finds the
-   * snapshot at its next start and does the same again.
+   * Drops all entries up to `id`, the last entry of a snapshot. If the log does not contain that entry, the whole log
+   * is dropped: it is too short, or its end comes from a deposed leader. That can take two journal writes. A crash
+   * between them does no harm, because the scribe finds the snapshot at its next start and drops the log again.
    */
   #dropThrough(id: EntryId): void {
     if (this.terms.holds(id)) this.terms.dropThrough(id.index);
@@ -161,7 +166,7 @@ export class ScribeLog {
       const against = this.terms.firstAgainst(id);
       if (against !== null) this.truncateFrom(against);
       this.terms.restart(id);
-      this.#truncations++; // a read under way may return entries that are not in the log any more
+      this.#truncations++; // A read in progress may return entries that are no longer in the log.
     }
     // The snapshot is durable, and so is everything that it covers.
     this.#durableIndex = Math.max(this.#durableIndex, id.index);

@@ -1,7 +1,8 @@
 /**
- * What a scribe knows about its own membership, from its log and from workers' notices. The scribe votes only if its
- * log names its disk as a member: a replacement disk does not know earlier votes. A newly added scribe stores entries
- * but does not vote (R26). A scribe that a committed configuration has removed does not vote (R27).
+ * What a scribe knows about its own membership, from its log and from the configurations that workers send (notices).
+ * The scribe votes only if its log lists its storage uuid as a member, because a replacement disk does not remember the
+ * votes of the disk that it replaces. A newly added scribe stores entries but does not vote (R26). A scribe that a
+ * committed configuration has removed does not vote (R27).
  */
 
 import { type ConfigurationNotice, type PeerKey, scribeKey } from '../messages.ts';
@@ -14,7 +15,7 @@ const NO_CONFIGURATION: LoggedConfiguration = { id: ORIGIN, configuration: { scr
 export class OwnMembership {
   readonly #storageUuid: StorageUuid;
   readonly #log: ScribeLog;
-  /** The newest configuration that a worker has sent. It is not stored, and never gives this scribe a vote. */
+  /** The newest configuration that a worker has sent. It is kept only in memory, and never gives this scribe a vote. */
   #told: ConfigurationNotice | null = null;
 
   constructor(storageUuid: StorageUuid, log: ScribeLog) {
@@ -38,7 +39,7 @@ export class OwnMembership {
     return this.#told?.committed === true ? this.newest : this.logged;
   }
 
-  /** The configuration to report to other servers. Empty if the disk cannot read the newest one (R28, R29). */
+  /** The configuration to report to other servers. Empty if the log's newest configuration is unreadable (R28, R29). */
   get shown(): LoggedConfiguration {
     return this.#log.isConfigurationLost ? NO_CONFIGURATION : this.settled;
   }
@@ -49,8 +50,8 @@ export class OwnMembership {
   }
 
   /**
-   * True for a member, and for a new scribe that is copying the log. If the configuration in the log is unreadable, a
-   * worker's copy that lists this scribe lets it store entries, but not vote (R29).
+   * True if this scribe may store entries: it is a member, or a new scribe that is copying the log. If its logged
+   * configuration is unreadable, it may store entries (but not vote) once a worker's notice lists it as a member (R29).
    */
   get mayStore(): boolean {
     if (this.isMember || isNonVoter(this.newest.configuration, this.#storageUuid)) return true;
@@ -75,7 +76,7 @@ export class OwnMembership {
     return others.map(({ storageUuid }) => scribeKey(storageUuid));
   }
 
-  /** Keeps a worker's notice, unless a newer one is known. */
+  /** Remembers a worker's notice, unless a newer notice is already known. */
   hear(notice: ConfigurationNotice): void {
     const { term, configuration } = notice;
     const told = this.#told;

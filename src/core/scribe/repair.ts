@@ -1,7 +1,7 @@
 /**
- * Repairs the parts of a scribe's log that the disk cannot read (R29): asks one peer after another for the lost
- * batches. A part counts as damaged until its repair is durable. Only one read runs at a time, to bound memory. Votes
- * are not affected, because the indexes and terms of damaged entries are still known.
+ * Repairs the parts of a scribe's log that the disk cannot read (R29), by requesting the lost batches from one peer
+ * after another. A part counts as damaged until its repair is durable. Only one request is in flight at a time, to
+ * bound memory. The scribe can still vote, because it knows the indexes and terms of the damaged entries.
  */
 
 import { assert } from '../assert.ts';
@@ -10,9 +10,9 @@ import type { PeerKey, ReadReply } from '../messages.ts';
 import { type Batch, type Index, lastIndex } from '../types.ts';
 import type { ScribeLog } from './log.ts';
 
-/** Maximum bytes of entries to request at once. */
+/** Maximum bytes of entries in one request. */
 const CHUNK_BYTES = 128 * 1024;
-/** First request number for repairs: so high that no other read from a peer has the same number (R16). */
+/** The number of the first repair request. It is so high that it cannot collide with the scribe's other reads (R16). */
 const FIRST_REQUEST = 2 ** 32;
 
 /** The log indexes from `from` to `to`, both included. */
@@ -27,11 +27,14 @@ interface Task {
   readonly peer: PeerKey;
   /** Number of the request that awaits its reply, or null. */
   request: number | null;
-  /** True once the peer has answered the request for lost entries. Its copies may still have to be written to disk. */
+  /** True once the peer has answered. The batches that it sent may still have to be written to disk. */
   answered: boolean;
   /** When this attempt counts as failed, unless the range has been repaired. */
   deadline: number;
-  /** True if all peers have now been asked for all damaged parts. Then wait for the deadline before asking again. */
+  /**
+   * True for the last attempt of a round, in which every peer is asked for every damaged range. This attempt lasts
+   * until its deadline even if the peer has nothing, which makes a pause before the next round.
+   */
   readonly isLast: boolean;
 }
 
@@ -41,7 +44,7 @@ export class ScribeRepair {
   /** Damaged parts of the log, in ascending order and without overlaps. All lie within the log. */
   #damaged: Range[] = [];
   #task: Task | null = null;
-  /** Number of failed requests for lost entries. It determines which peer is asked next, and for which lost entries. */
+  /** Number of failed attempts. It determines which peer is asked next, and for which range. */
   #failures = 0;
   #nextRequest = FIRST_REQUEST;
 
@@ -64,7 +67,7 @@ export class ScribeRepair {
     return range === undefined || range.from > to ? null : Math.max(range.from, from);
   }
 
-  /** Records a damaged part of the log. Entries that were truncated or dropped meanwhile are ignored. */
+  /** Records a damaged part of the log. Entries that are no longer in the log are ignored. */
   damage(from: Index, to: Index): void {
     const range = { from: Math.max(from, this.#log.terms.base.index + 1), to: Math.min(to, this.#log.tail.index) };
     if (range.from > range.to) return;
@@ -85,12 +88,12 @@ export class ScribeRepair {
     this.repaired(this.#log.tail.index + 1, Number.POSITIVE_INFINITY);
   }
 
-  /** The peer that was asked for lost batches has reconnected. The request on the old link is lost: repeat it. */
+  /** Called when `peer` has reconnected. A request that was sent to it on the old link is lost, and is sent again. */
   linkUp(peer: PeerKey): void {
     if (this.#task?.peer === peer) this.#task.request = null;
   }
 
-  /** Part of a large reply has arrived, so the peer is alive and gets a new deadline. */
+  /** Called when part of a large reply has arrived. That shows that the peer is alive, so its deadline is extended. */
   moving(from: PeerKey, now: number): void {
     if (this.#task?.peer === from && !this.#task.answered) this.#task.deadline = now + this.#timeoutMillis;
   }
@@ -109,7 +112,7 @@ export class ScribeRepair {
     return found;
   }
 
-  /** Selects from the leader's batches those that are damaged on this disk: the leader's copies can repair them. */
+  /** Returns those of the leader's `batches` that are damaged on this disk, and can therefore serve as repairs. */
   offered(batches: readonly Batch[]): readonly Batch[] {
     if (this.#damaged.length === 0) return [];
     return batches.filter(

@@ -1,13 +1,14 @@
 /**
  * Reads missing log entries from scribes, until this worker's log contains the entry `target`. A candidate does this
- * before it asks for votes, and a learner when the leader no longer has the entries in memory. A scribe that is read
- * from is called a donor.
+ * before it asks for votes. A learner does it when the leader no longer has the entries in memory. A scribe that is
+ * read from is called a donor.
  *
- * Each request names the entry before the wanted entries, and a donor answers only if its log contains that entry. So
- * entries are appended only where they continue this log (R6). A long gap is split into pieces, which are read from
- * several donors in parallel and appended in order. For a piece further ahead, the worker does not know the term of the
- * entry before it. It guesses the term, and the donor corrects a wrong guess (R18). If a donor fails or sends nonsense,
- * the other donors serve its pieces.
+ * Each request names the index and term of the entry before the wanted entries, and a donor sends entries only if its
+ * log contains that entry. So entries are appended only where they continue this worker's log (R6).
+ *
+ * A long gap is split into pieces, which are read from several donors in parallel and appended in order. Except for the
+ * first piece, the worker does not know the term of the entry before a piece. It guesses that term, and the donor
+ * corrects a wrong guess (R18). If a donor fails or sends invalid data, its pieces are read from the other donors.
  */
 import { assert } from '../assert.ts';
 import { MAX_CATCH_UP_READS } from '../limits.ts';
@@ -25,7 +26,7 @@ const MAX_TRIES = 3;
 /** `failed`: no scribe is left that can serve the remaining entries. Entries already read are kept. */
 export type CatchUpResult = 'going' | 'done' | 'failed';
 
-/** A scribe to read missing entries from, up to the entry `asOf`. A scribe that lacks `asOf` refuses to serve them. */
+/** A scribe to read missing entries from, up to the entry `asOf`. If its log does not contain `asOf`, it refuses. */
 export interface Donor {
   readonly key: PeerKey;
   readonly asOf: EntryId;
@@ -34,11 +35,11 @@ export interface Donor {
 /** What this catch-up knows about one donor. */
 interface DonorState {
   readonly asOf: EntryId;
-  /** Log indexes after which this scribe cannot read on: 7 means that it cannot read entry 8 from its disk (R29). */
+  /** The index before each entry that this scribe cannot read from its disk: 7 means that entry 8 is damaged (R29). */
   readonly unread: Set<Index>;
 }
 
-/** One read of missing entries from a scribe. The answer is kept until this log has all entries before it. */
+/** One read of missing entries from a scribe. The answer is kept until this worker's log has all earlier entries. */
 interface Piece {
   readonly donor: PeerKey;
   readonly asOf: EntryId;
@@ -59,7 +60,10 @@ const endOf = (batch: Batch): EntryId => ({ index: lastIndex(batch), term: batch
 
 const bytesOf = (batches: readonly Batch[]): number => batches.reduce((sum, { bytes }) => sum + bytes.length, 0);
 
-/** True if the batches continue the log after `prev` without gaps. Several batches together must fit `maxBytes`. */
+/**
+ * True if the batches are a valid answer for a piece. They must continue the log after `prev` without gaps, and must
+ * not go beyond `asOf`. They must also fit into `maxBytes`, unless there is only one batch.
+ */
 function isSound({ prev, asOf, maxBytes }: Piece, batches: readonly Batch[]): boolean {
   const first = batches[0];
   if (first === undefined || (batches.length > 1 && bytesOf(batches) > maxBytes)) return false;
@@ -74,7 +78,10 @@ function isSound({ prev, asOf, maxBytes }: Piece, batches: readonly Batch[]): bo
   return before.index <= asOf.index && before.term <= asOf.term;
 }
 
-/** Of the batches that a scribe sent, returns those that this log lacks. Null if they do not continue this log (R6). */
+/**
+ * Returns those of a scribe's batches that come after `tail`, the last entry of this worker's log. Returns null if they
+ * do not continue that log (R6).
+ */
 function missingBatches(tail: EntryId, prev: EntryId, batches: readonly Batch[]): readonly Batch[] | null {
   const at = batches.findIndex((batch) => lastIndex(batch) > tail.index);
   const first = batches[at];
@@ -89,7 +96,7 @@ export class CatchUp {
   #target: EntryId = ORIGIN;
   /** Scribes to read from, the preferred one first. A scribe that fails is removed. */
   readonly #donors = new Map<PeerKey, DonorState>();
-  /** Log parts that this worker has requested from scribes but not yet appended to its own log. Sorted by log index. */
+  /** The pieces that were requested from scribes and are not yet appended to this worker's log. Sorted by log index. */
   #pieces: Piece[] = [];
   /** Index of the last entry that this worker has read from a scribe and appended to its log; 0 if there is none. */
   #read: Index = 0;
@@ -98,7 +105,7 @@ export class CatchUp {
   /** The term that the next missing entries probably have. A read must name a term; the scribe corrects a wrong one. */
   #term: Term = 0;
   #isRefuted = false;
-  /** Set if a donor has answered that it dropped the wanted entries: the last entry that it dropped. */
+  /** If a donor has answered that it dropped the wanted entries, the last entry that it dropped. Otherwise null. */
   #gone: EntryId | null = null;
 
   constructor(state: WorkerState) {
@@ -125,7 +132,7 @@ export class CatchUp {
     return [...this.#donors].filter(([, { unread }]) => unread.has(index)).map(([key]) => key);
   }
 
-  /** Read missing entries up to `target` from the scribes `donors`. A later call may add scribes or raise `target`. */
+  /** Starts reading missing entries up to `target` from `donors`. A later call may add donors or raise `target`. */
   name(target: EntryId, donors: readonly Donor[]): CatchUpResult {
     if (target.index > this.#target.index) {
       this.#target = target;
@@ -169,7 +176,7 @@ export class CatchUp {
     return this.#advance();
   }
 
-  /** This scribe has reconnected. Requests on the old link are lost: forget them and ask again. */
+  /** Handles a scribe that has reconnected. The requests on its old link are lost, so they are made again. */
   linkUp(from: PeerKey): CatchUpResult {
     this.#forgetReadsOf(from);
     return this.#advance();
@@ -180,7 +187,7 @@ export class CatchUp {
     return this.#advance();
   }
 
-  /** How long a scribe may be silent. Parallel reads may share one link, so the timeout grows with their number. */
+  /** How long a scribe may be silent. Parallel reads may share bandwidth, so the timeout grows with their number. */
   get #timeout(): number {
     return this.#underWay().length * this.#state.options.electionTimeoutMinMillis;
   }
@@ -190,7 +197,10 @@ export class CatchUp {
     this.#drop(piece);
   }
 
-  /** Stores a valid answer. If the read was of full size, it also adjusts the size and the spacing of later reads. */
+  /**
+   * Stores a valid answer. If the read was of full size, also updates the size of later reads, and the estimate of how
+   * many entries a read returns.
+   */
   #keep(piece: Piece, { batches, commit }: ReadReply): void {
     assert(piece.answer === null, 'a piece is answered only once');
     assert(batches.length > 0, 'an answered piece has entries');
@@ -224,7 +234,7 @@ export class CatchUp {
     return this.#state.congested && this.#state.applied < this.#state.commit;
   }
 
-  /** Append the received batches that continue this log. Discard batches that no longer fit: the log has changed. */
+  /** Appends the received batches that continue this log. If the log has changed, discards those that no longer fit. */
   #appendArrived(): void {
     const { log } = this.#state;
     for (;;) {
@@ -238,12 +248,12 @@ export class CatchUp {
       if (fresh === null || fresh.length === 0) continue;
       for (const batch of fresh) this.#state.append(batch);
       this.#read = log.tail.index;
-      // The scribe's log contains this whole log, so what the scribe reports as committed is committed here, too (R17).
+      // The donor's log contains all of this worker's log, so the donor's commit hint holds for this log too (R17).
       this.#state.advanceCommitWith(commit);
     }
   }
 
-  /** Request the next missing log entries, and those in gaps between received parts, if no request covers them yet. */
+  /** Requests the entries after the end of this log and after each answered piece, unless a piece covers them. */
   #askForGaps(): void {
     let end: EntryId | null = this.#state.log.tail;
     for (const piece of [...this.#pieces]) {
@@ -253,7 +263,7 @@ export class CatchUp {
     if (end !== null) this.#ask(end, Number.POSITIVE_INFINITY);
   }
 
-  /** Read further parts of the log in parallel, if one read cannot return everything that is missing. */
+  /** Requests further pieces in parallel, if one read cannot return everything that is missing. */
   #askAhead(): void {
     const stride = Math.floor(this.#entriesPerRead);
     if (stride === 0 || this.#state.congested) return;
@@ -283,7 +293,10 @@ export class CatchUp {
     return piece;
   }
 
-  /** The least busy scribe that can continue the log after `prev`, or can correct the log if `prev` is outdated. */
+  /**
+   * Returns the least busy donor that can answer a read after `prev`. Either the donor has later entries, or its log is
+   * of a later term, so that it can show that `prev` is outdated.
+   */
   #leastBusyDonor(prev: EntryId): PeerKey | undefined {
     let best: PeerKey | undefined;
     let leastLoad = Number.POSITIVE_INFINITY;
@@ -307,7 +320,7 @@ export class CatchUp {
     this.#state.send(donor, { kind: 'read', request, prev, asOf, maxBytes, takesStubs: true });
   }
 
-  /** The scribe refused to send entries: its log differs from what this worker expected just before them. */
+  /** Handles a donor's answer that its log does not contain `piece.prev`, the entry before the requested entries. */
   #onConflict(piece: Piece, hint: EntryId): void {
     const { tail } = this.#state.log;
     if (piece.prev.index > tail.index) this.#guessAgain(piece, hint);
@@ -315,7 +328,7 @@ export class CatchUp {
     else this.#drop(piece); // this log has changed since the read was sent, so the answer is useless
   }
 
-  /** The guessed term before a piece further ahead was wrong. Ask again with the term that the donor suggests. */
+  /** Repeats a read for which the term of `prev` was guessed wrongly, now with the term that the donor suggests. */
   #guessAgain(piece: Piece, hint: EntryId): void {
     this.#term = hint.index === piece.prev.index ? hint.term : this.#target.term;
     piece.prev = { index: piece.prev.index, term: this.#term };
@@ -323,13 +336,17 @@ export class CatchUp {
     else this.#giveUp(piece.donor);
   }
 
-  /** The donor's log lacks the last entry of this log. Truncate to the last entry that both logs may share. */
+  /**
+   * Handles a donor whose log does not contain the last entry of this worker's log. Truncates this worker's log to the
+   * last entry that both logs may share.
+   */
   #stepBack({ donor, prev }: Piece, hint: EntryId): void {
     const { log, commit, accepted } = this.#state;
     const common = log.hintFor(hint);
     this.#isRefuted ||= hint.index < commit;
-    // Keep entries that are committed, or that the current leader or a scribe has just sent. If a scribe contradicts
-    // them, stop reading from it: a faulty scribe could make this worker drop and read the same entries for ever.
+    // Never truncate entries that are committed, or that the current leader or a scribe has just sent. If the donor
+    // contradicts such entries, stop reading from it. Otherwise a faulty scribe could make this worker truncate and
+    // read the same entries forever.
     if (common.index >= prev.index || common.index < Math.max(commit, accepted, this.#read)) {
       this.#giveUp(donor);
       return;

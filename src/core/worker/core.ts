@@ -10,10 +10,10 @@
  *   learner    Receives the log from the leader and applies what is committed (following.ts). When the leader falls
  *              silent or its link closes, the learner becomes a candidate (election-timing.ts says when).
  *   candidate  Probes the scribes, reads the entries that it lacks from them, and asks for their votes (election.ts).
- *              Unlike in plain Raft, a worker with a short log can therefore win.
+ *              Because the candidate catches up first, a worker with a short log can win, unlike in plain Raft.
  *   leader     Appends batches, replicates them, and commits what a quorum of scribes has on disk (leadership.ts). It
  *              steps down when it sees a higher term or loses its quorum. In the second case it keeps probing the
- *              scribes as a learner, and leads again if nobody was elected meanwhile (resumption.ts).
+ *              scribes as a learner, and leads again if no other worker has been elected (resumption.ts).
  *
  * Guarantees: committed batches are reported once and in log order, and are never truncated. A message that makes no
  * sense is ignored or refused; it never makes an assertion fail.
@@ -52,7 +52,10 @@ import { Leadership } from './leadership.ts';
 import type { Resumption } from './resumption.ts';
 import { type KnownLeader, WorkerState } from './state.ts';
 
-/** When this worker last heard a leader, how long that leader may be silent, and the highest known commit index. */
+/**
+ * When this worker last received a message from a leader, how long that leader may be silent before it counts as dead,
+ * and the highest commit index that any leader has reported.
+ */
 export interface LeaderContact {
   readonly at: number;
   readonly leaderTimeoutMillis: number;
@@ -64,17 +67,20 @@ export class WorkerCore {
   readonly #following: Following;
   readonly #electionTiming: ElectionTiming;
   readonly #forwardedReads: ForwardedReads;
-  /** Set exactly while the role is `candidate`. */
+  /** Non-null if and only if the role is `candidate`. */
   #election: Election | null = null;
-  /** Set exactly while the role is `leader`. */
+  /** Non-null if and only if the role is `leader`. */
   #leadership: Leadership | null = null;
-  /** Set after this worker has lost its quorum as leader. It leads again if the quorum returns before an election. */
+  /**
+   * Non-null after this worker has lost its quorum as leader, while it waits to lead again. It does so if the quorum
+   * returns before another worker is elected.
+   */
   #resumption: Resumption | null = null;
   /** True if the last election was started by a leadership transfer. */
   #tookOver = false;
   /** How long the last leader may be silent before it counts as dead, as that leader announced (R8). */
   #leaderTimeoutMillis = 0;
-  /** When a learner starts an election unless it hears a leader first. Each message of the leader postpones it. */
+  /** The time at which this worker, as a learner, starts an election. Each message from the leader postpones it. */
   #electionAt: number;
   #heard: LeaderContact = { at: Number.NEGATIVE_INFINITY, leaderTimeoutMillis: 0, commit: 0 };
 
@@ -83,7 +89,8 @@ export class WorkerCore {
     this.#following = new Following(this.#state);
     this.#electionTiming = new ElectionTiming(this.#state);
     this.#forwardedReads = new ForwardedReads(this.#state);
-    // Probe soon after the start: a probe disturbs nobody (R7) and usually finds the current leader.
+    // Start the first election soon. It begins with a probe, which cannot depose a leader (R7), and which usually finds
+    // the current leader.
     this.#electionAt = start.now + start.random() * start.options.heartbeatMillis;
   }
 
@@ -113,7 +120,10 @@ export class WorkerCore {
   get halted(): Index | null {
     return this.#state.missingEntry?.index ?? this.#state.halted;
   }
-  /** A committed entry missing from the leader's log, or from the scribes' best log if nobody leads (R31). */
+  /**
+   * A committed entry that is missing from the leader's log (R31). If no worker leads, it is missing from the most
+   * up-to-date log among the scribes. Null if no such entry is known.
+   */
   get missingEntry(): MissingEntry | null {
     return this.#state.missingEntry;
   }
@@ -310,20 +320,23 @@ export class WorkerCore {
     }
   }
 
-  /** A scribe reports a term far ahead. Only an election may believe that, and only if a quorum agrees (P26). */
+  /**
+   * Handles a scribe's report of a term that is implausibly far ahead. The report is passed only to a running election,
+   * which accepts the term only if a quorum agrees (P26).
+   */
   #onFarTerm(from: PeerKey, reply: ProbeReply): void {
     if (this.#resumption !== null) this.#abandonResumption();
     this.#onElectionResult(this.#election?.receive(from, reply));
   }
 
-  /** Learn a configuration that another server has sent in a notice (R28). */
+  /** Records the configuration that another server has sent in a notice (R28). */
   #hearConfiguration({ term, configuration }: ConfigurationNotice): void {
     this.#state.hearLog({ index: configuration.id.index, term }, configuration);
   }
 
   /**
-   * Handles a message from a leader. If this worker leads too, it obeys only if the sender's term is higher. `take`
-   * processes the message, and returns false if the sender is not accepted as the leader.
+   * Handles a message from a leader. If this worker leads too, it ignores the message unless the sender's term is
+   * higher. The callback `take` processes the message, and returns false if the sender is not accepted as the leader.
    */
   #onLeader({ term, leaderTimeoutMillis }: Append | Fetch, commit: Index, take: () => boolean): void {
     if (this.#holdsTerm && term <= this.#state.term) return;
@@ -337,7 +350,10 @@ export class WorkerCore {
     this.#electionAt = this.#timeoutFromNow();
   }
 
-  /** The leader hands over to this worker (P38). Start an election only if both logs end at the same entry. */
+  /**
+   * Handles the leader's request that this worker take over (P38). Starts an election only if this worker's log ends at
+   * the same entry as the leader's log.
+   */
   #takeOver(from: PeerKey, { term, incarnation, tail }: TakeOver): void {
     const { leader, log } = this.#state;
     const isLeader = leader?.term === term && leader.identity.incarnation === incarnation;
@@ -365,7 +381,7 @@ export class WorkerCore {
     } else if (reply.term === this.#state.term) this.#leadership.receive(from, reply);
   }
 
-  /** A learner asks for the log. If this worker does not lead, it answers with the leader that it knows. */
+  /** Handles a learner's request for the log. If this worker does not lead, it answers with the leader it knows. */
   #onFollow(from: PeerKey, tail: EntryId): void {
     if (this.#leadership !== null) this.#leadership.follow(from, { kind: 'follow', tail });
     else if (this.#resumption !== null) this.#resumption.learners.add(from);
@@ -381,7 +397,7 @@ export class WorkerCore {
     else if (term >= (this.#state.leader?.term ?? 0)) this.#leaderMayBeGone();
   }
 
-  /** A scribe reports that its link to the leader closed (R9). */
+  /** Handles a scribe's report that its link to the leader has closed (R9). */
   #onGone(from: PeerKey, gone: LeaderGone): void {
     if (this.#leadership !== null || this.#jumpsTooFar(gone.answer.term)) return;
     if (this.#election !== null) this.#onElectionResult(this.#election.receive(from, gone));
@@ -446,8 +462,8 @@ export class WorkerCore {
     const { now, options, random } = this.#state;
     if (result.kind === 'won') this.#lead(result.term, result.caughtUp);
     else if (result.kind === 'leader-lives') {
-      // This worker may have heard of a leader in a term that no quorum has reached, so nobody elected that leader.
-      // Forget it, or its high term would keep this worker from following the real leader (P26).
+      // Another server may have reported a leader in a term that no quorum has reached. Such a leader was never
+      // elected. Forget that leader, or its high term would keep this worker from following the real leader (P26).
       if ((this.#state.leader?.term ?? 0) > result.term) {
         this.#following.forgetLeader();
         this.#electionTiming.leaderHeard(Number.POSITIVE_INFINITY, true);
@@ -456,14 +472,14 @@ export class WorkerCore {
     } else this.#electionAt = now + options.heartbeatMillis + random() * options.electionTimeoutMinMillis;
   }
 
-  /** Starts to lead `term`. `caughtUp` are the scribes whose logs are known to end where this worker's log ends. */
+  /** Becomes the leader of `term`. `caughtUp` has the scribes whose logs are known to end where this worker's ends. */
   #lead(term: Term, caughtUp: ReadonlySet<PeerKey>): void {
     assert(this.#leadership === null, 'a worker that becomes leader does not lead already');
     assert(this.#election === null, 'the election is over before its winner leads');
     this.#following.stop();
     this.#state.term = term;
     this.#state.halted = null;
-    this.#state.leader = null; // if a leader of a later term was reported, that report was false (P26)
+    this.#state.leader = null; // this worker has a quorum, so any report of a leader in a later term was false (P26)
     this.#state.hearLeader({ identity: this.#state.identity, term });
     this.#electionTiming.leaderHeard(term, true);
     this.#enter('leader');
@@ -471,7 +487,7 @@ export class WorkerCore {
     this.#resumption = null;
   }
 
-  /** Stop leading because no commit quorum answers (R8). The worker may resume later in this term. */
+  /** Stops leading because no commit quorum answers (R8). The worker may resume later in this term. */
   #suspend(): void {
     assert(this.#resumption === null, 'a leader is not waiting to resume its leadership');
     const resumption = this.#leadership?.suspend() ?? null;
@@ -479,7 +495,7 @@ export class WorkerCore {
     this.#resumption = resumption;
   }
 
-  /** Stop trying to regain leadership without an election (R8), because there may be a newer leader. */
+  /** Gives up waiting to lead again in the same term (R8), because there may be a newer leader. */
   #abandonResumption(): void {
     this.#resumption = null;
     this.#electionAt = this.#timeoutFromNow();
@@ -510,7 +526,10 @@ export class WorkerCore {
     this.#state.changed = true;
   }
 
-  /** A random election timeout from now. It is longer if this log lags, so that an up-to-date worker tries first. */
+  /**
+   * Returns the time at which a random election timeout that starts now expires. The timeout is longer if this worker's
+   * log lags behind, so that an up-to-date worker starts its election first.
+   */
   #timeoutFromNow(): number {
     const { now, random, options } = this.#state;
     const { electionTimeoutMinMillis, electionTimeoutMaxMillis } = options;

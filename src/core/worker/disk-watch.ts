@@ -1,7 +1,7 @@
 /**
- * Detects a scribe whose disk has lost data under the same storage uuid, for example after a restore from a backup or a
- * VM snapshot (R26). The scribe may have forgotten votes and entries, so it must not count any more. A disk can be
- * restored only while its scribe is down, so one probe after each reconnect is enough.
+ * Lets a leader detect a scribe whose disk has lost data but kept its storage uuid, for example after a restore from a
+ * backup or a VM snapshot (R26). Such a scribe may have forgotten votes and entries, so it must no longer count towards
+ * a quorum. A disk can be restored only while its scribe is down, so one probe after each reconnect is enough.
  */
 import type { PeerKey, ProbeReply } from '../messages.ts';
 import type { EntryId, Term } from '../types.ts';
@@ -24,7 +24,7 @@ export class DiskWatch {
     this.#state.send(key, { kind: 'probe', round });
   }
 
-  /** True if the reply answers that probe and shows that the scribe has lost data. */
+  /** Returns true if `reply` answers the probe that `ask` sent, and shows that the scribe has lost data. */
   wentBack(key: PeerKey, reply: ProbeReply): boolean {
     const asked = this.#asked.get(key);
     if (asked?.round !== reply.round) return false;

@@ -1,8 +1,10 @@
 /**
- * Decides when a worker starts an election after the leader is lost, without waiting for a timeout (R9). If all workers
- * started at once, they would split the votes. So a scribe whose link to the leader closes reports that to all workers,
- * and gives each its turn. Once a vote quorum of scribes has reported, the first worker asks for votes at once, and the
- * others wait long enough for it to win. This affects only timing: the votes alone decide who leads.
+ * Decides when a worker starts an election after the leader is lost, without waiting for a timeout (R9).
+ *
+ * If all workers started at the same time, they would split the votes. So when a scribe's link to the leader closes,
+ * the scribe reports that to all workers, and assigns each worker a turn: 0, 1, 2 and so on. Once a vote quorum of
+ * scribes has reported, the worker with turn 0 asks for votes immediately. Each other worker waits long enough for the
+ * workers before it to win. All this affects only timing: the votes alone decide who leads.
  */
 import { assert } from '../assert.ts';
 import { type LeaderGone, type PeerKey, type ProbeReply, scribeKey, workerKey } from '../messages.ts';
@@ -11,9 +13,12 @@ import { compareIds, type Index, type Term } from '../types.ts';
 import { couldVote } from '../vote-rule.ts';
 import type { WorkerState } from './state.ts';
 
-/** Pause between the election attempts of two workers, as a share of the election timeout: enough for one to win. */
+/** The time between two turns, as a share of the election timeout. It is long enough for a worker to win. */
 const TURN = 0.1;
-/** A worker that lacks log entries delays its candidacy. Each doubling of the lag adds this share of the timeout. */
+/**
+ * A worker that is missing log entries waits longer before it starts an election. Each doubling of the number of
+ * missing entries adds this share of the election timeout.
+ */
 const LAG_PER_DOUBLING = 0.0125;
 const MAX_FOR_LAG = 0.25;
 
@@ -32,7 +37,10 @@ export class ElectionTiming {
   #toldAt = 0;
   /** When those reports reached a vote quorum. Null if they have not. */
   #quorumAt: number | null = null;
-  /** The time when the leader was lost, its term, and the wait before an election. Null while a leader is live. */
+  /**
+   * When the leader was lost, and its term. `waitShare` is how long to wait for an election if no quorum of scribes
+   * reports the loss, as a share of the election timeout. Null while the leader is believed to be alive.
+   */
   #missed: { readonly at: number; readonly term: Term; readonly waitShare: number } | null = null;
   /** True if this worker has used its turn. Further attempts wait for the ordinary election timeout. */
   #stood = false;
@@ -45,7 +53,7 @@ export class ElectionTiming {
     return this.#missed !== null;
   }
 
-  /** When this worker's turn to start an election comes. Infinite if the leader is not lost, or the turn is used. */
+  /** The time at which this worker should start an election. Infinite if it has a leader, or has used its turn. */
   get standAt(): number {
     const missed = this.#missed;
     if (missed === null || this.#stood) return Number.POSITIVE_INFINITY;
@@ -66,11 +74,11 @@ export class ElectionTiming {
     this.#told.set(from, gone);
     if (this.#quorumAt !== null || !this.#isQuorumTold()) return;
     this.#quorumAt = now;
-    this.#stood = false; // start another election: enough scribes now say that the leader is lost
+    this.#stood = false; // grant a new turn, because enough scribes now say that the leader is lost
     this.#miss(Math.max(...[...this.#told.values()].map(({ answer }) => answer.term)));
   }
 
-  /** Record that the leader seems to be lost: its link has closed, or another server knows no leader. */
+  /** Records that the leader seems to be lost: its link has closed, or another server knows no leader. */
   miss(): void {
     this.#miss(this.#state.leader?.term ?? 0);
   }
@@ -81,7 +89,10 @@ export class ElectionTiming {
     this.#missed = { ...before, term: Math.max(term, before.term) };
   }
 
-  /** Record that a leader is alive. If another server says so (`fromItself` is false), only a newer term counts. */
+  /**
+   * Records that a leader of `term` is alive. `fromItself` is true if the news comes from that leader. News from
+   * another server may be outdated, so it counts only if `term` is higher than the lost leader's term.
+   */
   leaderHeard(term: Term, fromItself: boolean): void {
     if (this.#missed !== null && (fromItself ? term < this.#missed.term : term <= this.#missed.term)) return;
     this.#told = new Map();
@@ -90,7 +101,10 @@ export class ElectionTiming {
     this.#stood = false;
   }
 
-  /** Uses this worker's turn, and returns the scribes' reports. Omits old reports: the leader may be back (R7). */
+  /**
+   * Marks this worker's turn as used, and returns the scribes' reports. Returns no reports if the first is older than
+   * one heartbeat, because the leader may have come back since (R7).
+   */
   take(): ProbeResults {
     const { now, options } = this.#state;
     const results =
@@ -103,7 +117,7 @@ export class ElectionTiming {
     return results;
   }
 
-  /** True for one election timeout after the first report that the leader is lost. Later reports start a new count. */
+  /** True for one election timeout after the first report of a lost leader. After that, `told` discards the reports. */
   get #isFresh(): boolean {
     const { now, options } = this.#state;
     return this.#told.size > 0 && now - this.#toldAt < options.electionTimeoutMinMillis;
@@ -125,7 +139,7 @@ export class ElectionTiming {
     return Math.max(...[...this.#told.values()].map(({ turn }) => turn)) + (linked ? 1 : 0);
   }
 
-  /** How many entries this log lacks, according to the reports. Infinite if the log is empty. */
+  /** How many entries this worker's log is behind the logs of the reporting scribes. Infinite if its log is empty. */
   get #lag(): Index {
     const { tail } = this.#state.log;
     const tails = [...this.#told.values()].map(({ answer }) => answer.tail);
@@ -134,7 +148,7 @@ export class ElectionTiming {
   }
 }
 
-/** Extra wait before an election if this log lacks `entries` entries, as a share of the election timeout. */
+/** Returns the extra wait of a worker that is `entries` entries behind, as a share of the election timeout. */
 export function lagShare(entries: number): number {
   return Math.min(MAX_FOR_LAG, LAG_PER_DOUBLING * Math.log2(1 + entries));
 }

@@ -1,11 +1,12 @@
 /**
- * One attempt of a worker to become leader. A worker has no disk, so its log may be short or empty. It therefore goes
- * through three phases, of which the first two change nothing on any scribe and so disturb no live leader (R7):
+ * One attempt of a worker to become leader. A worker has no disk, so its log may be short or empty, and it may have to
+ * catch up before scribes vote for it. An election has three phases. The first two change nothing on any scribe, and so
+ * do not disturb a live leader (R7):
  *
- *   probing      Ask the scribes for their term, the end of their log, and whether they hear a leader (PreVote).
+ *   probing      Ask the scribes for their term, the end of their log, and whether they hear from a leader (PreVote).
  *                Continue only if a vote quorum would vote.
- *   catching-up  Read the missing entries of the most up-to-date log among the answers (catch-up.ts).
- *   voting       Ask for votes in a term above the reported ones.
+ *   catching-up  Find the most up-to-date log among the answers, and read the entries missing here (catch-up.ts).
+ *   voting       Ask for votes in a term above all reported terms.
  *
  * If the worker's log is up to date, that takes two round trips and one fsync. Safety rests on the votes alone: each is
  * a durable promise of one scribe to one incarnation in one term (R1, R3).
@@ -34,7 +35,7 @@ export type ElectionResult =
   | { readonly kind: 'going' }
   /** This worker was elected for `term`. `caughtUp`: voters whose logs end exactly where this worker's log ends. */
   | { readonly kind: 'won'; readonly term: Term; readonly caughtUp: ReadonlySet<PeerKey> }
-  /** A commit quorum hears a live leader. No leader of a term above `term` has been elected. */
+  /** A commit quorum is in contact with a live leader. No leader of a term above `term` has been elected. */
   | { readonly kind: 'leader-lives'; readonly term: Term }
   | { readonly kind: 'lost' };
 
@@ -42,7 +43,7 @@ const GOING: ElectionResult = { kind: 'going' };
 const LOST: ElectionResult = { kind: 'lost' };
 
 export class Election {
-  /** Term of the live leader that asked for this election, so that this worker replaces it. Null if no leader asked. */
+  /** In a leadership transfer, the term of the leader that asked this worker to take over. Otherwise null. */
   readonly askedIn: Term | null;
   readonly #state: WorkerState;
   #phase: 'probing' | 'catching-up' | 'voting' = 'probing';
@@ -52,11 +53,11 @@ export class Election {
   #probedAt = 0;
   /** The configuration when the scribes were last probed. If it has changed since, they must be probed again. */
   #probedIn: LoggedConfiguration;
-  /** When the probing or voting phase counts as lost. */
+  /** The time at which the election is lost if the probing or voting phase has not finished. */
   #deadline = 0;
   /** True while the election waits for all voters and not just a quorum: one more voter may know of more entries. */
   #awaitsAllVoters = false;
-  /** When that wait ends. */
+  /** The time at which the wait for all voters ends. */
   #awaitsAllUntil = 0;
   /** The probe round in which the election has already waited because the reported terms were far apart. */
   #waitedInRound = -1;
@@ -66,11 +67,13 @@ export class Election {
   #votes = new Map<PeerKey, VoteReply>();
   /** The term in which votes are requested. 0 before the first request. */
   #term: Term = 0;
-  /** True on the second and last try to get votes. The first one failed because this worker's log lacked entries. */
+  /**
+   * True during the second and last try to get votes, which is made if a voter found this worker's log to be behind.
+   */
   #isSecondTry = false;
-  /** Set exactly while entries are being read from scribes. */
+  /** Non-null while entries are being read from scribes, and null otherwise. */
   #catchUp: CatchUp | null = null;
-  /** The last index of this log when the catch-up began. */
+  /** The last index of this worker's log when the catch-up began. */
   #readFrom: Index = 0;
   /** Scribes that this election ignores. Their last log entry cannot be read, or contradicts a committed entry. */
   readonly #ignored = new Set<PeerKey>();
@@ -78,7 +81,7 @@ export class Election {
   #isRefuted = false;
   /** Scribes that have the next entry this worker needs but cannot read it from disk (R29). */
   readonly #unreadable = new Set<PeerKey>();
-  /** The end of this log when `#unreadable` was last filled. If the log has grown since, the worker is not stuck. */
+  /** The last index of this worker's log when `#unreadable` was last filled. If the log has grown, it is not stuck. */
   #unreadableAfter: Index = 0;
 
   constructor(state: WorkerState, askedIn: Term | null) {
@@ -87,7 +90,10 @@ export class Election {
     this.askedIn = askedIn;
   }
 
-  /** Ask all scribes for their state, unless a quorum already sent it when reporting that the leader is lost (R9). */
+  /**
+   * Starts the election by probing all scribes. A scribe that reports the loss of its leader includes the answer that
+   * it would give to a probe. If `answers` has such reports from a quorum, no probe is needed (R9).
+   */
   begin({ answers, since }: ProbeResults): ElectionResult {
     this.#probedAt = since;
     // Take in every configuration before counting answers: one scribe may know of members that others do not (R28).
@@ -181,9 +187,9 @@ export class Election {
   }
 
   /**
-   * Sends the configuration to a voter that cannot read its own copy. That voter does not know which scribes could
-   * repair it, and without its vote there may never be a leader to tell it. The notice gives it the addresses, but no
-   * vote: it votes again only when the damaged entry is repaired (R26, R29).
+   * Sends the configuration to a voter that cannot read its own copy. Without a configuration, that voter does not know
+   * which scribes could repair its log. It cannot wait for a leader to send one, because an election may need its vote.
+   * The notice gives the voter only the addresses. It votes again only when the damaged entry is repaired (R26, R29).
    */
   #sendConfiguration(to: PeerKey, term: Term): void {
     const { configuration } = this.#state;
@@ -212,13 +218,16 @@ export class Election {
         says(({ leaderLive }) => leaderLive),
       );
     if (!leaderIsAlive) return GOING;
-    // Every vote quorum meets every commit quorum, so no leader of a later term was elected.
+    // Every vote quorum overlaps every commit quorum, so no leader was elected in a term above this quorum's terms.
     const term = this.#settledTermOf(isCommitQuorum);
     this.#adoptFarTerm(term);
     return { kind: 'leader-lives', term };
   }
 
-  /** If the terms of the first quorum are far apart, waits briefly for other scribes to show which is true (P26). */
+  /**
+   * If the terms reported so far differ by more than MAX_TERM_JUMP, some of them must be wrong. Waits briefly for the
+   * other scribes, whose answers can show which terms to believe (P26).
+   */
   #awaitOthers(): void {
     const isFarApart = this.#settledTerm - Math.min(...this.#reportedTerms) > MAX_TERM_JUMP;
     if (!isFarApart || this.#waitedInRound === this.#round) return;
@@ -228,7 +237,10 @@ export class Election {
     this.#awaitsAllVoters = true;
   }
 
-  /** Adopts a term far above this worker's own, because a quorum reports it. Otherwise it would be ignored (P26). */
+  /**
+   * Adopts a term that a quorum reports, if it is more than MAX_TERM_JUMP above this worker's term. Messages with such
+   * a term would otherwise be ignored (P26).
+   */
   #adoptFarTerm(settled: Term): void {
     if (settled - this.#state.term > MAX_TERM_JUMP) this.#state.hearTerm(settled);
   }
@@ -271,7 +283,10 @@ export class Election {
     return this.#onCatchUpResult(this.#catchUp.name(target, this.#donors(target, answers)));
   }
 
-  /** The scribes to read from: those whose log ends at `target`, and others as far as their log is committed. */
+  /**
+   * Returns the scribes to read from. A scribe whose log ends at `target` can supply all entries. Any other scribe can
+   * supply entries only up to its commit index.
+   */
   #donors(target: EntryId, answers: readonly (readonly [PeerKey, ProbeReply])[]): readonly Donor[] {
     const holders = answers.filter(([, { tail }]) => sameId(tail, target));
     const others = answers.filter(([, { tail, commit }]) => !sameId(tail, target) && commit.index > this.#state.commit);
@@ -299,7 +314,7 @@ export class Election {
     return this.#retryWithout(catchUp.target);
   }
 
-  /** The entry `target` cannot be had. Tries again without the scribes whose logs end there. */
+  /** Called when the entry `target` cannot be fetched. Tries again without the scribes whose logs end at that entry. */
   #retryWithout(target: EntryId): ElectionResult {
     for (const [key, { tail }] of this.#probes) if (sameId(tail, target)) this.#ignored.add(key);
     return this.#fetchMissing();
@@ -367,9 +382,11 @@ export class Election {
     if (reply.reason !== 'granted') this.#state.hearTerm(reply.term);
     const { configuration } = this.#state.configuration;
     const granted = (uuid: StorageUuid): boolean => this.#isGrant(this.#votes.get(scribeKey(uuid)));
-    // During a transfer, the old leader may have sent more entries. A worker with an uncommitted stub must not lead.
+    // During a transfer, the old leader may have sent more entries since the catch-up, and they may include a stub. A
+    // worker with an uncommitted stub must not lead, because it could not replicate that entry.
     if (this.#state.log.wholeAfter.index > this.#state.commit) return LOST;
-    // Only a faulty peer sends entries of a term above those that the scribes report. No entry could follow them.
+    // The log can end in a term above the election's term only if a faulty peer has sent such entries. This worker
+    // could append nothing after them, because terms in a log never decrease.
     if (this.#state.log.tail.term > this.#term) return LOST;
     if (isVoteQuorum(configuration, granted))
       return { kind: 'won', term: this.#term, caughtUp: this.#votersAtOurTail() };
@@ -390,7 +407,7 @@ export class Election {
   }
 
   #isGrant(vote: VoteReply | undefined): boolean {
-    // Compare the logs again: the vote may answer an old request, and this worker may have cut off entries since.
+    // Compare the logs again: the vote may answer an old request, and this worker may have truncated its log since.
     return vote?.reason === 'granted' && compareIds(vote.tail, this.#state.log.tail) <= 0;
   }
 

@@ -1,8 +1,8 @@
 /**
- * Replication by the leader: sends each follower, scribe or learner, the part of the log that it lacks. Appends are
- * pipelined within a bounded window. A link may lose messages, so only a follower's answer counts as progress (R15).
- * A follower that needs entries which the leader no longer has in memory is told to read them from a scribe (R16).
- * This file only tracks what each follower has; leadership.ts decides what is committed.
+ * The leader's side of replication: sends each follower (a scribe or a learner) the entries that it is missing. Appends
+ * are pipelined within a bounded window. A link may lose messages, so only a follower's answer counts as progress
+ * (R15). A follower that needs entries which the leader no longer has in memory is told to read them from a scribe
+ * (R16). This file only tracks what each follower has; leadership.ts decides what is committed.
  */
 
 import { assert } from '../assert.ts';
@@ -14,7 +14,7 @@ import { type Batch, type EntryId, type Index, lastIndex, type ScribeMember, typ
 import type { Admission, ReadIndex } from './read-index.ts';
 import type { WorkerState } from './state.ts';
 
-/** The fixed cost of sending one append, expressed as the number of payload bytes that cost the leader as much. */
+/** Sending one append, even an empty one, costs the leader about as much as sending this many bytes of payload. */
 const APPEND_COST_BYTES = 4096;
 
 /**
@@ -22,8 +22,8 @@ const APPEND_COST_BYTES = 4096;
  * - `probe` searches for the last entry that both logs share, one message at a time.
  * - `replicate` streams entries within a bounded window.
  * - `fetch` waits while the follower reads, from a scribe, entries that the leader no longer has in memory (R16).
- * - `relay` is for learners beyond `maxFedLearners`. Each heartbeat names a scribe from which the learner reads the
- *   committed entries. The leader sends them itself only while the log is quiet.
+ * - `relay` is for learners that exceed the limit `maxFedLearners`. With each heartbeat, the leader names a scribe from
+ *   which the learner reads the committed entries. The leader sends entries itself only while little is written.
  *
  * Invariant: `match < next ≤ the leader's last index + 1`.
  */
@@ -35,7 +35,7 @@ class Progress {
   next: Index;
   /** Highest ReadIndex round that the follower has answered in this term (R19). */
   round = 0;
-  /** Number of the newest heartbeat that the scribe answered with a promise to elect nobody else for a while (R22). */
+  /** The newest round in which the scribe granted a lease: a promise to elect no other leader for a while (R22). */
   promisedRound = 0;
   /** When the follower last answered (R8). */
   answeredAt: number;
@@ -46,7 +46,7 @@ class Progress {
   waiting = false;
   /** The index up to which the follower was last told to read from a scribe. */
   fetchUpTo: Index = 0;
-  /** In `relay` mode: the cost of the appends since the last heartbeat. `quietLogBytes` limits it. */
+  /** In `relay` mode: the cost in bytes of the appends since the last heartbeat. `quietLogBytes` is its limit. */
   relayCostBytes = 0;
   /** How many times the follower was told to read from a scribe. The count selects a different scribe each time. */
   fetches = 0;
@@ -71,8 +71,9 @@ class Progress {
   }
 
   /**
-   * The window begins small and grows by what is acknowledged, as in TCP's slow start. Otherwise, a leader
-   * would fill it at once for a follower that is far behind, and its clients would wait meanwhile.
+   * Returns true if the window has room for another append. The window starts small and grows by the bytes that are
+   * acknowledged, as in TCP's slow start. Otherwise the leader would send a whole window in one burst to a follower
+   * that is far behind, and would keep its clients waiting during the burst.
    */
   hasSpace({ maxInflightMessages, maxInflightBytes, firstInflightBytes }: WorkerOptions): boolean {
     const windowBytes = Math.min(maxInflightBytes, firstInflightBytes + this.#answeredBytes);
@@ -101,7 +102,7 @@ class Progress {
     assert(this.#inFlight.length > 0 || this.#inFlightBytes === 0, 'no bytes are in flight without an append');
   }
 
-  /** Probe again from `next`, after a reconnect or because the logs differ. Never go back below `match`. */
+  /** Returns to `probe` mode at index `next`, but never at or below `match`. Used after a reconnect or a conflict. */
   restart(next: Index): void {
     this.#mode = 'probe';
     this.waiting = false;
@@ -140,10 +141,13 @@ export class Followers {
   readonly #fenced = new Set<PeerKey>();
   /** The scribes of the active configuration, voters and non-voters. */
   readonly #members = new Map<PeerKey, ScribeMember>();
-  /** The key of each member, so that counting a quorum builds and hashes no strings. */
+  /** The `PeerKey` of each member. It is cached, so that counting a quorum need not build or hash a string. */
   readonly #keys = new Map<StorageUuid, PeerKey>();
   #leaving: ScribeMember[] = [];
-  /** New scribes that must still be told that they are members (R26), each with the number of its admission request. */
+  /**
+   * New scribes that must still be told that they are members (R26; see `#awaitAdmission`). Each maps to the number of
+   * its admission request, which asks a quorum to confirm this leader first.
+   */
   readonly #unadmitted = new Map<PeerKey, number>();
   /** Admission requests that `takeAdmissions` has not returned yet. */
   #admissions: Admission[] = [];
@@ -177,7 +181,8 @@ export class Followers {
       this.#progress.set(key, new Progress(log.tail.index + 1, now));
       this.#awaitAdmission(key);
     }
-    // A new scribe may need a changed address in order to copy the log, so it cannot learn that address from the log.
+    // If a member has a new address, admit the new scribes again, which sends them the configuration. They may need the
+    // address in order to copy the log, so they cannot wait to learn it from the log.
     if (hasMoved) for (const key of this.#members.keys()) this.#awaitAdmission(key);
     for (const key of this.#unadmitted.keys()) if (!this.#isNonVoter(key)) this.#unadmitted.delete(key);
     for (const [key, member] of this.#members) {
@@ -187,14 +192,14 @@ export class Followers {
       this.#progress.delete(key);
       this.#leaving.push(member);
     }
-    // Keep at most MAX_SCRIBES removed scribes on the notify list: some may never come back.
+    // Remember at most MAX_SCRIBES removed scribes, because some may never reconnect to learn of their removal.
     this.#leaving = this.#leaving
       .filter(({ storageUuid }) => !this.#members.has(scribeKey(storageUuid)))
       .slice(-MAX_SCRIBES);
     assert(this.#keys.size === this.#members.size, 'each member has exactly one key');
   }
 
-  /** Tell removed scribes of their removal once it is committed. A scribe that is down is told when it reconnects. */
+  /** Tells removed scribes of their removal once it is committed. A scribe that is down is told when it reconnects. */
   tellRemoved(): void {
     if (this.#leaving.length === 0 || this.#state.commit < this.#state.configuration.id.index) return;
     const away = this.#leaving.filter(({ storageUuid }) => !this.#state.linked(scribeKey(storageUuid)));
@@ -208,7 +213,10 @@ export class Followers {
     this.#state.tellIfRemoved(key, this.#state.term);
   }
 
-  /** Send the configuration to a scribe that cannot read it from its disk (R29). New scribes get it when admitted. */
+  /**
+   * Sends the configuration to a voter that does not know that it is a member, because it cannot read the configuration
+   * from its disk (R29). Non-voters are skipped, because `admit` sends them the configuration.
+   */
   tellUnsure(key: PeerKey): void {
     if (this.#members.has(key) && !this.#isNonVoter(key)) this.#tellConfiguration(key);
   }
@@ -267,7 +275,10 @@ export class Followers {
     return furthest;
   }
 
-  /** The leader sends the log to the first few learners only. The others read it from scribes, to spare the leader. */
+  /**
+   * Starts replicating to a learner whose log ends at `tail`. To limit its load, the leader sends the log to at most
+   * `maxFedLearners` learners. The others read the log from scribes.
+   */
   addLearner(key: PeerKey, tail: EntryId): void {
     const { log, now, options } = this.#state;
     const start = log.endsBatch(tail) ? tail : log.hintFor(tail);
@@ -280,7 +291,7 @@ export class Followers {
     else if (tail.index < log.base.index) progress.fetch();
   }
 
-  /** Send the log directly to a learner that has been reading from scribes. */
+  /** Starts sending the log directly to a learner that has been reading from scribes. */
   feed(learner: PeerKey): void {
     const progress = this.#progress.get(learner);
     if (progress?.mode !== 'relay') return;
@@ -298,15 +309,16 @@ export class Followers {
     return { index, term: this.#state.log.terms.termAt(index) ?? 0 };
   }
 
-  /** Stops counting a scribe, and sending to it, for the rest of this leadership (R26). */
+  /** Fences a scribe: it gets no more entries and counts toward no quorum for as long as this worker leads (R26). */
   fence(key: PeerKey): void {
     this.#progress.delete(key);
     this.#fenced.add(key);
   }
 
   /**
-   * A new scribe stores nothing until a leader, confirmed by a quorum, tells it that it is a member (R26). Otherwise an
-   * outdated leader could mistake a voter with an erased disk for a new scribe, and that voter could vote twice.
+   * Starts the admission of a non-voter. A new scribe stores nothing until a leader tells it that it is a member, and
+   * the leader must first have a quorum confirm that it still leads (R26). Otherwise an outdated leader could mistake a
+   * voter with an erased disk for a new scribe, and that voter could vote twice.
    */
   #awaitAdmission(key: PeerKey): void {
     if (!this.#isNonVoter(key)) return;
@@ -324,7 +336,7 @@ export class Followers {
     return this.#admissions.splice(0);
   }
 
-  /** Tell a new scribe that it is a member. Call this only after a quorum has confirmed this leader (R26). */
+  /** Tells a new scribe that it is a member. Call this only after a quorum has confirmed this leader (R26). */
   admit({ nonVoter, number }: Admission): void {
     if (this.#unadmitted.get(nonVoter) !== number) return; // outdated: the scribe has reconnected since
     this.#unadmitted.delete(nonVoter);
@@ -374,8 +386,8 @@ export class Followers {
       return progress;
     }
     const { durable } = reply;
-    // An acknowledgement counts only if this log contains the entry that it names (R14). Followers store whole batches,
-    // so only a faulty one names an entry in the middle of a batch.
+    // An acknowledgement counts only if the leader's log contains the acknowledged entry (R14). That entry must also
+    // end a batch, because a correct follower stores only whole batches.
     if (durable.index >= log.base.index && !log.endsBatch(durable)) return progress;
     progress.acknowledged(durable.index, now);
     if (progress.mode === 'probe' || (progress.mode === 'fetch' && progress.match >= this.#baseFor(key).index))
@@ -383,7 +395,10 @@ export class Followers {
     return progress;
   }
 
-  /** The follower's log lacks the entry before an append. Probe again from the last entry that both may share. */
+  /**
+   * Handles an append that the follower rejected because it does not have the preceding entry. Probes again from the
+   * last entry that both logs may share.
+   */
   #stepBack(progress: Progress, hint: EntryId): void {
     if (progress.mode === 'fetch' || progress.mode === 'relay' || hint.index >= progress.next) return;
     const { log } = this.#state;
@@ -420,8 +435,8 @@ export class Followers {
   }
 
   /**
-   * The leader can send this follower only the entries after the returned one. Earlier entries are no longer in memory,
-   * or, for a scribe, may be stubs.
+   * Returns the entry after which the leader can send this follower the log from memory. Earlier entries are no longer
+   * in memory, or may be there only as stubs, which a learner can use but a scribe cannot.
    */
   #baseFor(key: PeerKey): EntryId {
     const { log } = this.#state;
@@ -449,7 +464,8 @@ export class Followers {
     const { log, commit, options } = this.#state;
     const sent = progress.next - 1;
     if (progress.relayCostBytes >= options.quietLogBytes || !progress.hasSpace(options)) return;
-    // Skip a learner that has acknowledged nothing, since its log may differ, and one that still reads from a scribe.
+    // Skip a learner that has acknowledged nothing, since its log may differ from the leader's. Also skip a learner
+    // that is still reading from a scribe.
     if (progress.match === 0 || sent >= commit || sent < Math.max(log.base.index, progress.fetchUpTo)) return;
     const batches = asStubs(log.between(sent, commit));
     const bytes = batches.reduce((sum, batch) => sum + batch.bytes.length, 0);
@@ -460,8 +476,8 @@ export class Followers {
   }
 
   /**
-   * Tells learners of a new commit index at once. Scribes learn it from the next append, unless a bulk batch was
-   * committed: a reader may ask them for its content right away.
+   * Sends a new commit index to the learners immediately. Scribes normally get it with the next append. They too get it
+   * immediately if a bulk batch was committed, because a reader may be about to ask them for that batch's content.
    */
   tellCommit(): void {
     for (const key of this.#state.scribes) {
@@ -479,7 +495,7 @@ export class Followers {
     }
   }
 
-  /** Start a ReadIndex round: ask every scribe to answer at once (R19). */
+  /** Starts a ReadIndex round: asks every scribe to answer immediately (R19). */
   askScribes(): void {
     for (const key of this.#state.scribes) {
       const progress = this.#progress.get(key);
@@ -487,7 +503,7 @@ export class Followers {
     }
   }
 
-  /** Sends heartbeats if they are due, and repeats orders to read from a scribe that have led to nothing. */
+  /** Sends heartbeats if they are due. Also repeats an order to read from a scribe if the follower made no progress. */
   heartbeat(): void {
     const { now, options } = this.#state;
     if (now < this.#heartbeatAt) return;
@@ -540,7 +556,7 @@ export class Followers {
     this.#state.send(key, message);
   }
 
-  /** Tell a follower to read log entries from a scribe (R16). Each call names another scribe, to spread the load. */
+  /** Tells a follower to read log entries from a scribe (R16). Successive calls rotate through the scribes. */
   #tellToFetch(key: PeerKey, progress: Progress, upTo: EntryId): void {
     const { term, identity, configuration, now, options } = this.#state;
     assert(upTo.index <= this.#state.commit, 'a follower is sent to a scribe only for committed entries');

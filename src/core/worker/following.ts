@@ -1,7 +1,7 @@
 /**
  * The learner's side of replication. A learner receives the log from the leader, or reads older entries from a scribe
- * that the leader names. Its log may end with entries of an earlier leader that were never committed. So it commits
- * only entries that are known to be in the log of the leader that reports them as committed (R17).
+ * that the leader names. The learner's log may end with entries of an earlier leader that were never committed. So when
+ * a leader reports a commit index, the learner commits only entries that are known to match that leader's log (R17).
  */
 
 import { assert } from '../assert.ts';
@@ -13,11 +13,11 @@ import type { WorkerState } from './state.ts';
 
 export class Following {
   readonly #state: WorkerState;
-  /** Term of the newest leader that has sent log entries or told this worker where to read them. */
+  /** Term of the newest leader that has sent this worker log entries, or named a scribe to read them from. */
   #term: Term = 0;
   /** Set while this worker reads entries from scribes on the leader's order. */
   #catchUp: CatchUp | null = null;
-  /** The leader that this worker asked for the log, and the leader's term. Null if the worker must ask again. */
+  /** The term and key of the leader from which this worker has requested the log. Null if it must request it again. */
   #followed: string | null = null;
   /** True while this worker delays its reply to the leader, because the state machine is congested (backpressure). */
   #withheld = false;
@@ -30,7 +30,7 @@ export class Following {
     return this.#catchUp?.wakeAt ?? Number.POSITIVE_INFINITY;
   }
 
-  /** How many entries this worker is known to lack. Infinite if its log is empty. */
+  /** How many entries this worker is known to be missing. Infinite if its log is empty. */
   get lag(): number {
     const { tail } = this.#state.log;
     if (tail.index === 0) return Number.POSITIVE_INFINITY;
@@ -55,7 +55,7 @@ export class Following {
     if (this.#followed?.endsWith(leader) === true) this.#followed = null;
   }
 
-  /** Ask the leader to send its log, once per leader, term and link. */
+  /** Asks the leader to send its log. The request is repeated only if the leader, the term or the link changes. */
   follow(): void {
     const { leader, identity, log } = this.#state;
     if (leader === null || leader.identity.incarnation === identity.incarnation) return;
@@ -89,11 +89,14 @@ export class Following {
     return true;
   }
 
-  /** Read committed entries from the scribe that the leader names (R16). False if a newer leader is known. */
+  /**
+   * Starts reading committed entries from the scribe that the leader names (R16). Returns false if the sender is not
+   * accepted as the leader.
+   */
   fetch(from: PeerKey, message: Fetch): boolean {
     if (!this.#recognise(from, message.term, message.incarnation)) return false;
     const { log } = this.#state;
-    // A worker drops log entries from memory only after applying them. So it never needs to fetch them again.
+    // Nothing needs fetching if the log has the entry `upTo`, or has dropped it. Entries are dropped only once applied.
     if (message.upTo.index < log.base.index || log.terms.holds(message.upTo)) {
       this.#catchUp = null;
       this.#committed(message.upTo.index);
@@ -119,7 +122,7 @@ export class Following {
     if (this.#state.now >= this.wakeAt) this.#conclude(this.#catchUp?.tick());
   }
 
-  /** End reading missing entries from scribes. If it failed, the leader will name another scribe to read from. */
+  /** Ends the catch-up if `result` says that it is over. After a failure, the leader will name another scribe. */
   #conclude(result: CatchUpResult | undefined): void {
     const catchUp = this.#catchUp;
     if (catchUp === null || result === undefined || result === 'going') return;
@@ -130,7 +133,7 @@ export class Following {
     this.#reply(workerKey(leader.identity.incarnation), null);
   }
 
-  /** The state machine has made progress. Continues a paused catch-up, and sends a reply that was held back. */
+  /** Called when the state machine has made progress. Continues a paused catch-up, and sends a delayed reply. */
   applied(): void {
     this.#conclude(this.#catchUp?.resume());
     const leader = this.#state.leader;
@@ -138,7 +141,7 @@ export class Following {
     this.#reply(workerKey(leader.identity.incarnation), null);
   }
 
-  /** Stop following the leader. Forget which entries match the leader's log: an election may replace them (R17). */
+  /** Stops following the leader. Forgets which entries match its log, because a new leader may replace them (R17). */
   stop(): void {
     this.#catchUp = null;
     this.#followed = null;
@@ -151,7 +154,10 @@ export class Following {
     this.#state.leader = null;
   }
 
-  /** Accepts the sender as the leader of `term`. Returns false if it is no such worker, or a newer leader is known. */
+  /**
+   * Accepts the sender as the leader of `term`. Returns false if the sender is not a worker with this incarnation, or
+   * if a newer leader is known.
+   */
   #recognise(from: PeerKey, term: Term, incarnation: string): boolean {
     assert(this.#state.role !== 'leader', 'a leader steps down before it follows another');
     const peer = this.#state.peers.get(from);
@@ -172,13 +178,19 @@ export class Following {
     this.#state.accepted = Math.max(this.#state.accepted, index);
   }
 
-  /** The leader reports `upTo` as committed, and this log holds it. So all earlier entries match (Log Matching). */
+  /**
+   * Commits up to `upTo`. Call it when the leader reports that entry as committed, and this log has the same entry. All
+   * earlier entries then match too (Raft's Log Matching Property).
+   */
   #committed(upTo: Index): void {
     this.#accept(upTo);
     this.#state.advanceCommit(upTo);
   }
 
-  /** Acknowledges entries, unless the state machine is congested. The leader then soon stops sending. */
+  /**
+   * Replies to the leader. While the state machine is congested, an acknowledgement is withheld, which soon makes the
+   * leader stop sending. A conflict is always reported.
+   */
   #reply(to: PeerKey, conflict: EntryId | null): void {
     this.#withheld = this.#state.congested && conflict === null;
     if (!this.#withheld) this.#answer(to, conflict);

@@ -1,6 +1,7 @@
 /**
- * Linearizable reads at a worker that does not lead (R20). The worker asks the leader which index it must apply first.
- * If the link to that leader closes or is replaced, the answer may never come, so the read is refused.
+ * Handles linearizable reads on a worker that does not lead (R20). The worker asks the leader for the read index, up to
+ * which it must apply the log before it answers. If the link to that leader closes or is replaced, the leader's reply
+ * may never come, so the read is refused.
  */
 import { assert } from '../assert.ts';
 import { type IndexReply, type PeerKey, workerKey } from '../messages.ts';
@@ -34,7 +35,7 @@ export class ForwardedReads {
     else this.#state.readable(request, index);
   }
 
-  /** Refuses all reads that wait for an answer of this peer. */
+  /** Refuses all reads that are waiting for a reply from `leader`. */
   refuse(leader: PeerKey): void {
     for (const [request, asked] of this.#asked) {
       if (asked !== leader) continue;

@@ -1,10 +1,11 @@
 /**
- * Decides when a leader hands leadership to a worker in the zone where the operator wants the leader to be. Leadership
- * goes only to a worker that would keep it, so workers that prefer different zones never pass it back and forth.
+ * Decides when a leader hands leadership to a worker in the zone where the operator wants the leader to be. Each worker
+ * has its own setting for that zone, and the settings may disagree. So leadership goes only to a worker that would not
+ * hand it on, and workers never pass it back and forth.
  */
 import type { Incarnation } from '../types.ts';
 
-/** How long a worker must have been fit before it is asked to lead. */
+/** How long a worker must have been fit to lead (see `Successor.isFit`) before it is asked to take over. */
 const FIT_MILLIS = 5000;
 /** The wait doubles with each transfer, up to this limit, because a worker may fail every time that it leads. */
 const MAX_FIT_MILLIS = 10 * 60_000;
@@ -20,7 +21,7 @@ export interface Placed {
 
 export interface Successor extends Placed {
   readonly incarnation: Incarnation;
-  /** True if the worker serves, has memory to spare, and reaches a vote quorum. */
+  /** True if the worker serves requests, has memory to spare, and can reach a vote quorum of scribes. */
   readonly isFit: boolean;
 }
 
@@ -47,7 +48,8 @@ export class LeaderZone {
     if (now - this.#transferredAt > FORGET_MILLIS) this.#waitMillis = FIT_MILLIS;
     const [chosen] = [...this.#fitSince].find(([, since]) => now - since >= this.#waitMillis) ?? [];
     if (chosen === undefined) return null;
-    // Give the other workers a head start, so that one of them is chosen next if this transfer fails.
+    // If this transfer fails, another worker should be chosen next. So restart the chosen worker's wait from zero, and
+    // credit the others with `FIT_MILLIS`.
     for (const other of this.#fitSince.keys()) this.#fitSince.set(other, now - FIT_MILLIS);
     this.#fitSince.delete(chosen);
     this.#waitMillis = Math.min(2 * this.#waitMillis, MAX_FIT_MILLIS);

@@ -7,8 +7,8 @@
  * An entry of an earlier term can still be overwritten even when a quorum has it (Raft §5.4.2). So the commit index
  * moves only to entries of this term, and the term begins with a no-op that commits the older entries with it (R11).
  *
- * If disks have lost data, a worker can be elected although it lacks a committed entry. Once a scribe reports that, the
- * leader is halted: it refuses all requests and commits nothing (R31).
+ * If disks have lost data, a worker can be elected although its log is missing a committed entry. Once a scribe reports
+ * the missing entry, the leader is halted: it refuses all requests and commits nothing (R31).
  */
 
 import { assert } from '../assert.ts';
@@ -27,7 +27,7 @@ import { Resumption } from './resumption.ts';
 import type { WorkerState } from './state.ts';
 import { Transfer } from './transfer.ts';
 
-const HALTED = 'the log lacks an entry that is committed';
+const HALTED = "the leader's log is missing a committed entry";
 
 export class Leadership {
   readonly #state: WorkerState;
@@ -41,8 +41,8 @@ export class Leadership {
   readonly #firstOfTerm: Index;
 
   /**
-   * Starts the term by appending its no-op. `caughtUp` are the scribes whose logs end where this log ends. `resumed` is
-   * set if this worker had lost its quorum and now continues in the same term (R8).
+   * Starts the term by appending its no-op. `caughtUp` are the scribes whose logs end where this worker's log ends.
+   * `resumed` is null unless this worker had lost its quorum and now continues to lead in the same term (R8).
    */
   constructor(state: WorkerState, caughtUp: ReadonlySet<PeerKey>, resumed: Resumption | null) {
     assert(state.term >= state.log.tail.term, "a leader's term is at least that of its last entry");
@@ -168,7 +168,7 @@ export class Leadership {
     this.#transfer.linkDown(from);
   }
 
-  /** Handle the answer to an append. The caller has checked that it is for this term and this incarnation. */
+  /** Handles the reply to an append. The caller has checked that it is for this term and this incarnation. */
   receive(from: PeerKey, reply: AppendReply): void {
     const progress = this.#followers.heard(from, reply);
     if (progress === null) return;
@@ -179,7 +179,10 @@ export class Leadership {
     this.#transfer.advance();
   }
 
-  /** A scribe reports an entry, committed in an earlier term, that this leader's log should contain but lacks. */
+  /**
+   * Handles a scribe's report of an entry that was committed in an earlier term. If this leader's log does not contain
+   * the entry, the leader halts.
+   */
   onCommitConflict(from: PeerKey, { committed }: CommitConflict): void {
     const { peers, configuration, log } = this.#state;
     const peer = peers.get(from);
@@ -189,7 +192,7 @@ export class Leadership {
     this.resign();
   }
 
-  /** Stop counting a scribe whose disk has lost entries that it acknowledged (R26). */
+  /** Handles the reply to a probe. Fences the scribe if its disk has lost entries that it had acknowledged (R26). */
   probed(from: PeerKey, reply: ProbeReply): void {
     if (reply.storage === 'not-member') this.#followers.tellUnsure(from);
     const peer = this.#state.peers.get(from);
@@ -198,7 +201,10 @@ export class Leadership {
     this.#state.reportAnomaly({ kind: 'disk-went-back', scribeId: peer.scribeId, storageUuid: peer.storageUuid });
   }
 
-  /** Returns false if no commit quorum has answered within an election timeout: leadership must end (R8). */
+  /**
+   * Does the periodic work, such as sending heartbeats. Returns false if no commit quorum has answered within an
+   * election timeout. The worker must then stop leading (R8).
+   */
   tick(): boolean {
     const { now, options, configuration } = this.#state;
     const heard = (uuid: StorageUuid): boolean =>
@@ -212,7 +218,7 @@ export class Leadership {
     return true;
   }
 
-  /** True if this leader's log lacks a committed entry since scribes lost data. It then refuses all requests (R31). */
+  /** True if lost data on the scribes has left this leader without a committed entry. It refuses all requests (R31). */
   get #isHalted(): boolean {
     return this.#state.missingEntry !== null;
   }
@@ -234,9 +240,9 @@ export class Leadership {
   }
 
   /**
-   * Prepares to lead again in the same term, without an election. Returns null if that would be unsafe: the term's
-   * no-op is not committed, another worker may be taking over, the leader is halted (R31), or a scribe is fenced. A
-   * resumed leader would forget that it must not count a fenced scribe (R26).
+   * Returns the state that this worker needs to lead again in the same term, without an election. Returns null if
+   * resuming would be unsafe: the term's no-op is not committed, another worker may be taking over, the leader is
+   * halted (R31), or a scribe is fenced. A resumed leader forgets its fences, and would count that scribe again (R26).
    */
   suspend(): Resumption | null {
     const { commit } = this.#state;
@@ -277,7 +283,10 @@ export class Leadership {
     this.#replicate();
   }
 
-  /** Report an anomaly if a scribe of the configuration connects with another disk. Its answers do not count (R13). */
+  /**
+   * Reports an anomaly if a scribe has the id of a member, but a different storage uuid. The replies of such a scribe
+   * do not count towards any quorum (R13).
+   */
   #reportIfUnknownDisk(peer: Peer): void {
     if (peer.role !== 'scribe') return;
     const { scribeId, storageUuid } = peer;
@@ -303,7 +312,10 @@ export class Leadership {
     this.#followers.tellCommit();
   }
 
-  /** Queues the admissions of new scribes. Like reads, they wait until a quorum confirms this leader (R26). */
+  /**
+   * Queues admissions, which are the messages that tell new scribes that they are members. Like reads, admissions wait
+   * until a quorum has confirmed that this worker still leads (R26).
+   */
   #askAdmissions(): void {
     for (const admission of this.#followers.takeAdmissions()) this.#reads.add(admission);
     this.#beginReads();

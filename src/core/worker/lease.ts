@@ -1,7 +1,7 @@
 /**
  * A leader's lease (R22): while it lasts, no other leader can be elected, so reads need no quorum. A scribe that
- * answers a leader promises to vote for nobody else for `leaseMillis`. The lease needs the promises of a commit quorum,
- * and starts when the leader sends the message, not when the answer arrives.
+ * answers a leader's heartbeat promises not to vote for another worker for `leaseMillis`. The lease needs the promises
+ * of a commit quorum. It starts when the leader sends the heartbeat, not when the answers arrive.
  */
 import { assert } from '../assert.ts';
 import type { WorkerOptions } from '../effects.ts';
@@ -20,7 +20,10 @@ export class Lease {
     return this.#spanMillis > 0;
   }
 
-  /** Renew the lease right before sending a heartbeat. It then ends before any scribe may vote for another leader. */
+  /**
+   * Records that the heartbeat `round` is sent at the time `now`. Call this before sending the heartbeat, so that the
+   * lease expires before any scribe's promise does.
+   */
   begin(round: number, now: number): void {
     assert(round > (this.#rounds.at(-1)?.round ?? 0), 'each renewal of a lease has a higher round number');
     this.#rounds = this.#rounds.filter(({ sentAt }) => now < sentAt + this.#spanMillis);

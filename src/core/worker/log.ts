@@ -1,6 +1,6 @@
 /**
- * A worker's log in memory. It keeps every uncommitted entry, so that this worker can take over without reading from
- * scribes. It also keeps a bounded window of applied batches for followers that are slightly behind (R16).
+ * A worker's log in memory. It keeps every uncommitted entry, so that this worker can become leader without reading
+ * from scribes. It also keeps a bounded window of applied batches for followers that are slightly behind (R16).
  *
  * Invariant: `base.index ≤ applied ≤ tail.index`, and the batches cover exactly the entries after `base`.
  */
@@ -11,9 +11,9 @@ import { type Batch, type EntryId, type Index, isStub, lastIndex } from '../type
 /** Dropped batches leave empty slots at the front of the array. The slots are removed once there are this many. */
 const COMPACT_AFTER = 1024;
 /**
- * How many bytes of batches a leader keeps although all its followers have them, for a learner that reconnects. The
- * amount is small so that buffers are soon reused or freed. Buffers that outlive V8's young generation cause full
- * garbage collections.
+ * A leader keeps up to this many bytes of batches that all its followers already have, in case a learner reconnects and
+ * needs them. The amount is small so that buffers are soon reused or freed. Buffers that outlive V8's young generation
+ * cause full garbage collections.
  */
 const SHARED_BYTES = 64 * 1024;
 
@@ -24,8 +24,9 @@ export class VolatileLog {
   #head = 0;
   /** Index of the last stub in the log. If it is not after `base`, the log has no stub. */
   #lastStub: Index = 0;
-  /** Total size of all batches, and of those after `#applied`. */
+  /** Total size of all batches. */
   #bytes = 0;
+  /** Total size of the batches after `#applied`. */
   #unappliedBytes = 0;
   /** The end of the last batch that the state machine has applied. */
   #applied: Index;
@@ -43,7 +44,7 @@ export class VolatileLog {
     return this.terms.base;
   }
 
-  /** The last stub, or `base`. All later batches have their content, so they can be sent to a scribe. */
+  /** The last stub, or `base` if there is none. Later batches have their content, so they can be sent to a scribe. */
   get wholeAfter(): EntryId {
     return this.#lastStub > this.base.index ? this.terms.idAt(this.#lastStub) : this.base;
   }
@@ -86,8 +87,9 @@ export class VolatileLog {
   }
 
   /**
-   * The state machine has applied entries up to `index`, and all followers hold those up to `shared`. Drops the oldest
-   * applied batches while the log exceeds `windowBytes`, and the shared ones among them while it exceeds SHARED_BYTES.
+   * Notes that the state machine has applied the entries up to `index`, and frees memory. The oldest applied batches
+   * are dropped while the log is larger than `windowBytes`. All followers have the entries up to `shared`, so those
+   * batches are dropped sooner: while the log is larger than SHARED_BYTES.
    */
   applied(index: Index, shared: Index, windowBytes: number): void {
     for (let position = this.#positionAfter(this.#applied); position < this.#batches.length; position++) {
@@ -120,7 +122,7 @@ export class VolatileLog {
     return id.index === this.tail.index || this.#batches[this.#positionAfter(id.index)]?.firstIndex === id.index + 1;
   }
 
-  /** `id` is an entry of another log. Returns the end of the last batch that both logs may have in common (R18). */
+  /** Returns the end of the last batch that this log may share with another log that contains the entry `id` (R18). */
   hintFor(id: EntryId): EntryId {
     const hint = this.terms.hintFor(id);
     const holder = this.#batches[this.#positionAfter(hint.index) - 1] as Batch;
@@ -128,7 +130,10 @@ export class VolatileLog {
     return isInside ? this.terms.idAt(holder.firstIndex - 1) : hint;
   }
 
-  /** Whole batches from index `from`, which must start a batch: about `maxBytes`, but at least one if there is any. */
+  /**
+   * Returns whole batches, starting at the index `from`, which must be the start of a batch. Their total size is at
+   * most `maxBytes`, except that the first batch is always included.
+   */
   slice(from: Index, maxBytes: number): readonly Batch[] {
     const start = this.#positionAfter(from - 1);
     assert(from > this.tail.index || this.#batches[start]?.firstIndex === from, 'a slice begins where a batch begins');

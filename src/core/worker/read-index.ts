@@ -1,7 +1,7 @@
 /**
- * ReadIndex (R19). A leader may have been deposed without knowing it, and would then serve stale data. So it serves a
- * read only after a commit quorum, asked after the read arrived, has confirmed that it still leads. Each time the
- * leader asks is a numbered round. Reads wait for one round at a time, so many reads share its cost.
+ * ReadIndex (R19). A leader may have been deposed without knowing it, and would then serve stale data. So after a read
+ * arrives, the leader asks the scribes whether it still leads, and serves the read only once a commit quorum has
+ * confirmed that. Each such check is a numbered round. Reads that arrive during a round all share the next round.
  */
 import { assert } from '../assert.ts';
 import type { PeerKey } from '../messages.ts';
@@ -14,7 +14,10 @@ export interface ReadRequest {
   readonly request: number;
 }
 
-/** A new scribe that waits to be told that it is a member (R26). `number` identifies the current link to it. */
+/**
+ * A new scribe that waits for the leader to confirm its membership (R26). `number` identifies the current link to that
+ * scribe.
+ */
 export interface Admission {
   readonly kind: 'admission';
   readonly nonVoter: PeerKey;
@@ -31,12 +34,15 @@ export class ReadIndex {
   #asked: { round: number; index: Index; requests: readonly LeaderRequest[] } | null = null;
   #round: number;
 
-  /** `round`: this term's last ReadIndex round, or 0. New rounds get higher numbers, so old answers do not count. */
+  /**
+   * `round` is the last round already used in this term, or 0. New rounds get higher numbers, so that an answer to an
+   * old round cannot confirm them.
+   */
   constructor(round: number) {
     this.#round = round;
   }
 
-  /** Number of the newest ReadIndex round. Every append carries it. An answer also confirms all earlier rounds. */
+  /** The number of the newest round. Every append carries it. An answer to a round also confirms all earlier rounds. */
   get round(): number {
     return this.#round;
   }
@@ -46,7 +52,7 @@ export class ReadIndex {
     return this.#asked !== null;
   }
 
-  /** Start a ReadIndex round although no read waits for it. Its answers renew the lease (R22). */
+  /** Starts a round for which no read is waiting. The answers to that round renew the lease (R22). */
   renew(): number {
     return ++this.#round;
   }
@@ -55,7 +61,10 @@ export class ReadIndex {
     this.#waiting.push(request);
   }
 
-  /** Returns true if a new ReadIndex round is needed because reads wait. The caller must then ask the scribes. */
+  /**
+   * Begins a round if requests are waiting and no earlier requests await confirmation. Returns true if it began a
+   * round. The caller must then ask the scribes.
+   */
   begin(commit: Index): boolean {
     if (this.#asked !== null || this.#waiting.length === 0) return false;
     this.#asked = { round: ++this.#round, index: commit, requests: this.#waiting };

@@ -1,7 +1,10 @@
 /**
- * The leader's part in a membership change (P27). The leader runs one change at a time and appends each step after the
- * step before is committed. It starts only after it has committed an entry of its own term: otherwise two leaders could
- * change different configurations. A new leader completes a change that it finds unfinished in its log.
+ * The leader's part in a membership change (P27). The leader runs one change at a time. Each step of a change is a
+ * configuration entry, which is appended once the previous step is committed. A new leader completes any change that it
+ * finds unfinished in its log.
+ *
+ * A leader appends no step until it has committed an entry of its own term. Otherwise, two successive leaders could
+ * each start a change, and end up with configurations whose quorums do not overlap.
  */
 import { assert } from '../assert.ts';
 import { isSingleEntryChange, isStable, type MembershipChange, nextStep, planChange } from '../membership.ts';
@@ -12,9 +15,9 @@ export class Reconfiguration {
   readonly #state: WorkerState;
   /** Index of the no-op that starts this leader's term. */
   readonly #firstOfTerm: Index;
-  /** Numbers of the requests that are answered when the change in progress is complete and committed. */
+  /** The ids of the requests that will be answered when the change in progress is complete and committed. */
   #waiting: number[] = [];
-  /** Requests for changes that take a single entry. They are answered once the newest configuration is committed. */
+  /** Requests whose change needs only one entry, such as a new address. They are answered when it is committed. */
   #waitingForCommit: number[] = [];
   /** Commit index at the last timer event. A new scribe that has this entry is up to date and may vote. */
   #keepsUpAt = Number.POSITIVE_INFINITY;
@@ -24,7 +27,7 @@ export class Reconfiguration {
     this.#firstOfTerm = firstOfTerm;
   }
 
-  /** Takes a request. Returns the configuration that the leader must append for it, or null if there is none. */
+  /** Handles a request for a change. Returns the configuration to append for it, or null if there is none. */
   request(request: number, change: MembershipChange): Configuration | null {
     const { commit, configuration } = this.#state;
     if (commit < this.#firstOfTerm) {
@@ -40,7 +43,7 @@ export class Reconfiguration {
     }
     if (isSingleEntry) this.#waitingForCommit.push(request);
     else {
-      if (plan.kind === 'append') this.#answer('refused', 'the change was called off');
+      if (plan.kind === 'append') this.#answer('refused', 'the change was cancelled');
       this.#waiting.push(request);
     }
     if (plan.kind === 'append') return plan.configuration;
@@ -64,7 +67,7 @@ export class Reconfiguration {
 
   resign(): void {
     this.#waiting.push(...this.#waitingForCommit);
-    this.#answer('unknown', 'leadership ended; the next leader goes on with the change');
+    this.#answer('unknown', 'leadership ended; the next leader continues the change');
   }
 
   #answerDone(): void {

@@ -1,8 +1,9 @@
 /**
  * Decides when a spare replaces a dead scribe. The replacement is an ordinary membership change, so it never loses
- * data (P27). But a badly timed one could still do harm. The rules here prevent three things: removing a scribe that
- * is alive but cut off from the leader, removing a scribe whose copy may be needed to repair another, and ending up
- * with a worse spread over the zones because one zone was down for a while.
+ * data (P27). But a badly timed replacement could still do harm. The rules here prevent three things:
+ * - removing a scribe that is alive but cut off from the leader;
+ * - removing a scribe whose data may be needed to repair another scribe;
+ * - spreading the scribes less evenly over the zones, just because one zone was down for a while.
  */
 import { assert } from '../assert.ts';
 import { isStable, type MembershipChange, planChange } from '../membership.ts';
@@ -10,7 +11,10 @@ import { isNonVoter } from '../quorum.ts';
 import type { Configuration, ScribeMember, StorageUuid, Term } from '../types.ts';
 import { whyWorse, type ZoneOf } from '../zones.ts';
 
-/** The other scribes and the spare must have been healthy for `afterMillis`, or for this long if that is less. */
+/**
+ * Before a replacement, the other scribes and the spare must have been healthy for min(afterMillis, MAX_CALM_MILLIS).
+ * `afterMillis` is the argument of `Replacement`.
+ */
 const MAX_CALM_MILLIS = 60_000;
 /** A longer gap between two observations means that the leader itself was paused. All waiting times then restart. */
 const MAX_GAP_MILLIS = 5000;
@@ -27,18 +31,21 @@ export interface Observation {
   readonly hasAllWorkerAnswers: boolean;
   /** The addresses that the operator has given for spares. */
   readonly spareAddresses: readonly string[];
-  /** The scribes that answer at those addresses and can store a log: blank ones, and those that have begun to join. */
+  /** The spares that answer at those addresses and can store a log. They are blank, or have already begun to join. */
   readonly spares: readonly ScribeMember[];
   readonly zoneOf: ZoneOf;
 }
 
-/** `undo` cancels the joining of a spare that has failed. `why` and `what` are texts for the operator. */
+/**
+ * What the leader should do now. `undo` removes a spare that has failed while it was joining. `why` and `what` are
+ * texts for the operator.
+ */
 export type Decision =
   | { readonly kind: 'none' }
   | { readonly kind: 'wait'; readonly why: string }
   | { readonly kind: 'replace' | 'undo'; readonly change: MembershipChange; readonly what: string };
 
-/** Tracks since when each scribe has met some condition without a break. */
+/** Tracks for how long each scribe has met some condition without interruption. */
 class Streaks {
   #since = new Map<StorageUuid, number>();
 
@@ -66,20 +73,24 @@ export class Replacement {
   readonly #stalled = new Streaks();
   #last = { term: 0, at: 0 };
 
-  /** `afterMillis`: for how long a scribe must be dead. */
+  /** `afterMillis` is how long a scribe must be dead before it is replaced. */
   constructor(afterMillis: number) {
     this.#afterMillis = afterMillis;
     this.#calmMillis = Math.min(afterMillis, MAX_CALM_MILLIS);
   }
 
-  /** Call this about once a second while leading. Request a returned change at once, before it is outdated. */
+  /**
+   * Records an observation, and decides what to do. Call this about once a second while leading. If the decision has a
+   * `change`, request that change immediately, before it becomes outdated.
+   */
   observe(seen: Observation, now: number): Decision {
     if (seen.term !== this.#last.term || now - this.#last.at > MAX_GAP_MILLIS)
       for (const streaks of [this.#dead, this.#healthy, this.#ready, this.#stalled]) streaks.note([], now);
     this.#last = { term: seen.term, at: now };
     const { configuration } = seen;
     const dead = configuration.scribes.filter(({ storageUuid }) => !seen.alive.has(storageUuid));
-    // No scribe counts as healthy during a change. So the wait for the next replacement begins after this one.
+    // No scribe counts as healthy during a membership change. So after each change, the scribes must be healthy for the
+    // full waiting time again before the next replacement.
     const healthy = isStable(configuration) ? configuration.scribes : [];
     const joining = joiningSpares(configuration, seen.spareAddresses);
     const stalled = joining.filter((it) => !seen.spares.some(({ storageUuid }) => storageUuid === it.storageUuid));
@@ -92,10 +103,10 @@ export class Replacement {
     this.#stalled.note(stalled, now);
     const lost = stalled.find((it) => this.#stalled.hasLasted(it, this.#calmMillis, now));
     if (lost !== undefined) {
-      const what = `spare ${lost.scribeId} has failed before it could vote, so its joining is called off`;
+      const what = `spare ${lost.scribeId} failed before it became a voter, so it is being removed again`;
       return { kind: 'undo', change: { kind: 'remove', scribeId: lost.scribeId }, what };
     }
-    if (joining.length > 0) return wait(`spare ${names(joining)} copies the log`);
+    if (joining.length > 0) return wait(`spare ${names(joining)} is copying the log`);
     if (dead[0] === undefined) return { kind: 'none' };
     if (!isStable(configuration)) return wait('another change of the members is under way');
     return this.#decide(seen, dead[0], now);
@@ -110,9 +121,9 @@ export class Replacement {
       (it) => it !== dead && !this.#healthy.hasLasted(it, this.#calmMillis, now),
     );
     if (!this.#dead.hasLasted(dead, this.#afterMillis, now))
-      return wait(`${stays} before it has been dead for ${this.#afterMillis / 1000} s`);
+      return wait(`${stays} until it has been dead for ${this.#afterMillis / 1000} s`);
     if (unwell.length > 0)
-      return wait(`${stays}: ${names(unwell)} must have been well for a while; it may be a partition`);
+      return wait(`${stays}: ${names(unwell)} must first be healthy for a while, to rule out a partition`);
     if (!seen.hasAllWorkerAnswers) return wait(`${stays}: a worker has not reported whether it reaches that scribe`);
     let why = 'no spare has been ready for long enough';
     for (const member of seen.spares.filter((it) => this.#ready.hasLasted(it, this.#calmMillis, now))) {
@@ -127,7 +138,10 @@ export class Replacement {
   }
 }
 
-/** The non-voters that are spares. Their addresses identify them, so a new leader recognises them too. */
+/**
+ * Returns the spares that are joining the cluster as non-voters. They are identified by their addresses, so a leader
+ * also recognises a spare that an earlier leader has added.
+ */
 const joiningSpares = (configuration: Configuration, addresses: readonly string[]): readonly ScribeMember[] =>
   (configuration.target?.scribes ?? []).filter(
     ({ storageUuid, address }) => isNonVoter(configuration, storageUuid) && addresses.includes(address),

@@ -1,9 +1,12 @@
 /**
- * Lets a worker that lost contact with its commit quorum (R8), for example because a switch was down for a moment, lead
- * again in its old term without an election. First, a commit quorum must answer a probe and report no later term. That
- * is safe: nobody else can be elected in this term (R1), commits still need a commit quorum in it (R11), and the voters
- * of a newer leader include a scribe of every commit quorum, which would report the higher term. If all scribes were
- * replaced meanwhile, the new ones report log entries of a later term (R28).
+ * Lets a leader that lost contact with its commit quorum (R8), for example because a switch was down for a moment, lead
+ * again in its old term without an election. The worker probes the scribes, and resumes once a commit quorum has
+ * answered without reporting a later term. This is safe for these reasons:
+ *
+ * - No other worker can be elected in the old term (R1), and each commit still needs a commit quorum (R11).
+ * - Every commit quorum overlaps every vote quorum. If a newer leader was elected, one of the answering scribes has
+ *   voted for it, and reports the later term.
+ * - If all scribes were replaced in the meantime, the new scribes report log entries of a later term (R28).
  */
 
 import { assert } from '../assert.ts';
@@ -26,7 +29,7 @@ export class Resumption {
   #probeAt: number;
   /** When each voter last answered a probe. */
   readonly #answeredAt = new Map<PeerKey, number>();
-  /** The last entry that each scribe had acknowledged. A scribe that now lacks that entry has lost data. */
+  /** The last entry that each scribe acknowledged to this leader. A scribe that no longer has it has lost data. */
   readonly #acknowledged: ReadonlyMap<PeerKey, EntryId>;
   /** True if this worker must not lead again in its old term: a scribe lost data or has an entry of a later term. */
   #isPast = false;
@@ -57,7 +60,7 @@ export class Resumption {
     return this.#isPast || this.#state.term > this.term;
   }
 
-  /** Probe the scribes once per heartbeat interval, because a probe may get lost without notice (R15). */
+  /** Probes the scribes once per heartbeat interval, because a probe may get lost without notice (R15). */
   tick(): void {
     const { now, options, peers } = this.#state;
     if (now < this.#probeAt) return;
@@ -74,7 +77,10 @@ export class Resumption {
     this.learners.delete(from);
   }
 
-  /** True if this worker may lead again: a commit quorum of voters answers, none with a later term (R26, R27). */
+  /**
+   * Handles the reply to a probe. Returns true if this worker may now lead again, because a commit quorum of voters has
+   * answered recently and no voter has reported a later term (R26, R27).
+   */
   receive(from: PeerKey, reply: ProbeReply): boolean {
     const { round, term, tail, configuration: theirs, storage } = reply;
     const { now, options, peers, configuration } = this.#state;
@@ -85,7 +91,8 @@ export class Resumption {
     if (round !== this.#probe) return false;
     const acknowledged = this.#acknowledged.get(from);
     if (acknowledged !== undefined && isMissing(reply, acknowledged, this.term)) {
-      this.#isPast = true; // a scribe lost data and may have forgotten a newer leader: lead only if elected again (R26)
+      // The scribe has lost data, so it may also have forgotten a newer leader. Only an election is safe now (R26).
+      this.#isPast = true;
       const { scribeId, storageUuid } = peer;
       this.#state.reportAnomaly({ kind: 'disk-went-back', scribeId, storageUuid });
     }

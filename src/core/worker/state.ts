@@ -1,6 +1,7 @@
 /**
- * The state that a worker keeps in every role: its log, term, commit index and configuration. The objects for the
- * roles share it, and collect here the effects of the current step. Code for a single role belongs elsewhere.
+ * The state that a worker keeps in every role: its log, term, commit index and configuration. The objects that
+ * implement the roles (learner, candidate, leader) share this state, and add the effects of the current step to it.
+ * Code that only one role needs does not belong in this file.
  *
  * Invariant: `log.base.index ≤ applied ≤ commit ≤ log.tail.index`. Of these, only the tail can decrease.
  */
@@ -40,7 +41,7 @@ export interface KnownLeader {
 
 const NONE: readonly never[] = [];
 
-/** Empties a list of effects. Most steps have few kinds of effects, and the others cost no allocation. */
+/** Removes and returns all items of a list of effects. Lists are usually empty, and then nothing is allocated. */
 const take = <T>(list: T[]): readonly T[] => (list.length === 0 ? NONE : list.splice(0));
 
 export class WorkerState {
@@ -55,9 +56,9 @@ export class WorkerState {
   /** The peers that have a link to this worker now. */
   readonly peers = new Map<PeerKey, Peer>();
   role: Role = 'learner';
-  /** The highest term that a scribe or a leader has reported. While this worker leads, it is the term that it leads. */
+  /** The highest term that a scribe or a leader has reported. While this worker is the leader, its own term. */
   term: Term = 0;
-  /** The newest leader that this worker has heard of, which may be this worker. That leader may be dead. */
+  /** The most recent leader known to this worker, which may be this worker itself. That leader may since have died. */
   leader: KnownLeader | null = null;
   /** Up to this index, the log is known to equal the newest leader's. Catching up never truncates those entries. */
   accepted: Index = 0;
@@ -69,17 +70,20 @@ export class WorkerState {
   changed = false;
   /** Bytes to request per catch-up read. Halved when a scribe times out, so that catching up works over slow links. */
   readBytes: number;
-  /** Index of an entry that no scribe could read. It halts the worker until the log has grown past it. */
+  /** Index of an entry that no scribe could read. The worker is halted until its log contains that index. */
   #unreadable: Index | null = null;
   #missingEntry: MissingEntry | null = null;
-  /** Always the end of a batch. */
+  /** The commit index. It is always the last index of a batch. */
   #commit: Index;
   #applied: Index;
   /** The newest configuration known from outside this log: from the start options or from other servers (R28). */
   #heardConfiguration: LoggedConfiguration;
   /** The newest log that a scribe or leader has reported: its last known entry and its newest configuration. */
   #newestLog: { readonly tail: EntryId; readonly configuration: LoggedConfiguration };
-  /** Configurations in the log, ascending: the newest committed one and all later ones, which a truncation may drop. */
+  /**
+   * The log's newest committed configuration, followed by all later configurations in the log. The later ones are not
+   * committed, so a truncation may remove them.
+   */
   #loggedConfigurations: LoggedConfiguration[] = [];
   #configuration: LoggedConfiguration;
   /** The last number that `nextRequest` returned. */
@@ -117,7 +121,7 @@ export class WorkerState {
     this.#updateConfiguration();
   }
 
-  /** Index of the next entry that this log needs, if no scribe can read it from disk. Otherwise null (R31). */
+  /** The index of the next entry that this log needs, if no scribe can read that entry. Otherwise null (R31). */
   get halted(): Index | null {
     return this.#unreadable !== null && this.log.tail.index < this.#unreadable ? this.#unreadable : null;
   }
@@ -126,7 +130,10 @@ export class WorkerState {
     this.#unreadable = index;
   }
 
-  /** A committed entry that the leader's log, or the scribes' best log, lacks (R31). An operator must then decide. */
+  /**
+   * A committed entry that is missing from the leader's log or, if there is no leader, from the most complete log of
+   * the scribes (R31). The worker halts, and an operator must intervene.
+   */
   get missingEntry(): MissingEntry | null {
     return this.#missingEntry;
   }
@@ -138,12 +145,12 @@ export class WorkerState {
     if (missingEntry !== null) this.reportAnomaly({ kind: 'lacks-committed', ...missingEntry });
   }
 
-  /** Record that the scribes' most complete log lacks an entry that this worker knows to be committed (R31). */
+  /** Records that the scribes' most complete log is missing an entry that this worker knows to be committed (R31). */
   missCommitted(): void {
     this.missingEntry ??= { ...this.log.terms.idAt(this.#commit), knownBy: this.identity.workerId };
   }
 
-  /** Last committed index whose entries were passed on to the state machine. */
+  /** The commit index. The entries up to it have been passed on to the state machine. */
   get commit(): Index {
     return this.#commit;
   }
@@ -180,7 +187,10 @@ export class WorkerState {
     if (this.linked(to)) this.#sends.push({ to, message });
   }
 
-  /** Learn a configuration from a log that ends at `tail`. True if the active configuration changes (R28). */
+  /**
+   * Records that another server's log ends at `tail`, and that its newest configuration is `configuration`. Returns
+   * true if this changes the active configuration (R28).
+   */
   hearLog(tail: EntryId, configuration: LoggedConfiguration): boolean {
     const before = this.#configuration;
     if (compareIds(configuration.id, this.#heardConfiguration.id) > 0) this.#heardConfiguration = configuration;
@@ -191,14 +201,14 @@ export class WorkerState {
     return this.#configuration !== before;
   }
 
-  /** A new leader uses only configurations from its own log, and none that other servers have reported. */
+  /** Forgets the configurations that other servers have reported. A new leader must use only those in its own log. */
   trustLog(): void {
     this.#heardConfiguration = this.#loggedConfigurations.at(-1) ?? this.#heardConfiguration;
     this.#newestLog = { tail: this.log.tail, configuration: this.#heardConfiguration };
     this.#updateConfiguration();
   }
 
-  /** If a scribe was removed from the cluster, tell it so, but only after the removal is committed (R27). */
+  /** Notifies the scribe `key` if it was removed from the cluster, but only once the removal is committed (R27). */
   tellIfRemoved(key: PeerKey, term: Term): void {
     const peer = this.peers.get(key);
     const configuration = this.#configuration;
@@ -215,12 +225,12 @@ export class WorkerState {
     this.changed = true;
   }
 
-  /** Notes who leads, unless a leader of a later term is known. */
+  /** Records the leader, unless a leader of a later term is already known. */
   hearLeader(leader: KnownLeader): void {
     this.hearTerm(leader.term);
     const known = this.leader;
     if (known !== null && known.term > leader.term) return;
-    // This worker had stopped because a committed entry seemed lost (R31). A new leader may have it, so work again.
+    // If this worker halted because a committed entry seemed lost (R31), resume: the new leader may have that entry.
     if (known === null || known.term < leader.term) this.missingEntry = null;
     if (known?.term === leader.term && known.identity.incarnation === leader.identity.incarnation) return;
     this.leader = leader;
@@ -248,7 +258,7 @@ export class WorkerState {
     this.#updateConfiguration();
   }
 
-  /** Pass entries up to `index` on to the state machine. They must be committed and in this log (R17). */
+  /** Passes the entries up to `index` on to the state machine. They must be committed and in this log (R17). */
   advanceCommit(index: Index): void {
     assert(index <= this.log.tail.index, 'only entries in the log are committed');
     for (const batch of this.log.between(this.#commit, index)) {
@@ -262,7 +272,7 @@ export class WorkerState {
     }
   }
 
-  /** Commit entries up to `hint`, the commit index of a scribe whose log contains the last entry of this log (R17). */
+  /** Commits the entries up to a scribe's commit `hint`. That scribe's log must contain this whole log (R17). */
   advanceCommitWith(hint: EntryId): void {
     const { tail, terms } = this.log;
     if (hint.index <= tail.index && !terms.holds(hint)) return;
@@ -270,7 +280,10 @@ export class WorkerState {
     if (index > this.#commit) this.advanceCommit(index);
   }
 
-  /** Notes that the state machine has applied up to `index`. All followers hold the log up to `shared`, or it is 0. */
+  /**
+   * Records that the state machine has applied the entries up to `index`. `shared` is the last index that all followers
+   * have, or 0 if this worker is not the leader.
+   */
   markApplied(index: Index, shared: Index): void {
     assert(index <= this.#commit, 'only committed entries are applied');
     this.#applied = Math.max(this.#applied, index);
@@ -286,7 +299,10 @@ export class WorkerState {
     this.#refusedReads.push(request);
   }
 
-  /** Reports that the worker needs a snapshot: a scribe's log starts after `start`, and no scribe has older entries. */
+  /**
+   * Called when no scribe can supply the next entries, and one scribe has dropped its log up to `start`. Reports that
+   * the worker needs a snapshot, unless the worker already has that entry.
+   */
   outdated(start: EntryId): void {
     if (start.index > this.#commit && !this.log.terms.holds(start)) this.#outdatedBy = start.index;
   }
@@ -334,7 +350,7 @@ export class WorkerState {
     return effects;
   }
 
-  /** True if this log lacks the entry `id`, although the log's last entry is newer. Then `id` was never committed. */
+  /** True if this log proves that the entry `id` was never committed: it has a newer tail, but not that entry. */
   #refutes(id: EntryId): boolean {
     const { tail, terms } = this.log;
     return id.index <= tail.index && compareIds(tail, id) >= 0 && terms.termAt(id.index) !== id.term;
@@ -343,7 +359,8 @@ export class WorkerState {
   /** Chooses the active configuration again, after the log or the reports of other servers have changed. */
   #updateConfiguration(): void {
     const logged = this.#loggedConfigurations.at(-1);
-    // A configuration entry that is missing in a newer log was never committed, so use the newer log's configuration.
+    // If the newest reported log is at least as new as `#heardConfiguration`, use that log's configuration. Either
+    // that log contains `#heardConfiguration`, or `#heardConfiguration` was never committed.
     const isPast = compareIds(this.#heardConfiguration.id, this.#newestLog.tail) <= 0;
     const heard = isPast ? this.#newestLog.configuration : this.#heardConfiguration;
     const isHeard = logged === undefined || (compareIds(heard.id, logged.id) > 0 && !this.#refutes(heard.id));

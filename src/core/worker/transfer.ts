@@ -1,8 +1,9 @@
 /**
  * Hands leadership to another worker (Raft thesis §3.10). The leader stops taking proposals, waits until the other
- * worker has the whole log, and tells it to start an election. Scribes then vote for that worker although a leader
- * lives (R8). If the other worker is not elected within one election timeout, the leader takes proposals again (P38).
- * If it is elected later, the old leader can commit nothing more, because its term is lower.
+ * worker has the whole log, and tells it to start an election. Scribes vote in that election even though the current
+ * leader is still alive (R8). If the other worker is not elected within one election timeout, the leader takes
+ * proposals again (P38). The other worker may still win later. That is safe, because the old leader then has a lower
+ * term and can commit nothing more.
  */
 
 import { assert } from '../assert.ts';
@@ -36,7 +37,7 @@ export class Transfer {
     return this.#pendingTransfer !== null;
   }
 
-  /** True once another worker was told to start an election. It may win at any time, so no lease is valid (R22). */
+  /** True once a worker was told to start an election. That worker may win at any time, so no lease is valid (R22). */
   get wasOffered(): boolean {
     return this.#wasOffered;
   }
@@ -50,13 +51,16 @@ export class Transfer {
     const key = to === null ? this.#choose() : workerKey(to);
     if (this.#pendingTransfer !== null || key === null || !this.#followers.learners.has(key)) {
       const reason =
-        this.#pendingTransfer === null ? 'no such worker follows' : 'leadership is being handed over already';
+        this.#pendingTransfer === null
+          ? 'no such worker follows the leader'
+          : 'a transfer of leadership is already in progress';
       this.#state.answerTransfer({ request, outcome: 'refused', reason });
       return;
     }
     const { now, options } = this.#state;
     this.#pendingTransfer = { request, to: key, deadline: now + options.electionTimeoutMinMillis, told: false };
-    this.#followers.feed(key); // send the next leader the whole log: from scribes, it gets only committed entries
+    // A learner that reads from the scribes gets only committed entries. The next leader needs the whole log.
+    this.#followers.feed(key);
     this.advance();
   }
 
@@ -87,15 +91,15 @@ export class Transfer {
   }
 
   linkDown(key: PeerKey): void {
-    if (this.#pendingTransfer?.to === key) this.#end('kept', 'the other worker is gone; this one leads on');
+    if (this.#pendingTransfer?.to === key) this.#end('kept', 'the other worker is gone; this one remains the leader');
   }
 
   tick(): void {
     if (this.#state.now < this.wakeAt) return;
-    this.#end('kept', 'the other worker did not take over in time; this one leads on');
+    this.#end('kept', 'the other worker did not take over in time; this one remains the leader');
   }
 
-  /** Report the handover of leadership as done, because this worker no longer leads. */
+  /** Reports a pending transfer as done. Called when this worker stops leading. */
   resign(): void {
     this.#end('done', '');
   }

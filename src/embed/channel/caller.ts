@@ -1,8 +1,8 @@
 /**
- * Sends the application's calls to the node's thread, and resolves their promises when the answers arrive. It runs in
- * the application's thread; the other end is ../callee.ts. The node's thread gives calls their session numbers, retries
- * them after a failover and enforces their deadlines, so that a busy application cannot disturb any of that (decision
- * 0114).
+ * Sends the application's calls to the node's thread, and resolves their promises when the answers arrive. This code
+ * runs in the application's thread; the other end is ../callee.ts. The node's thread numbers the calls within the
+ * client session, retries them after a failover, and enforces their deadlines. A busy application thread therefore
+ * cannot delay any of these tasks (decision 0114).
  */
 import type { MessagePort, TransferListItem } from 'node:worker_threads';
 import { BufferPool } from '../../base/buffer-pool.ts';
@@ -21,13 +21,19 @@ import { SharedReads } from './shared-reads.ts';
 
 /** Commands or queries of one tick are combined into calls of up to this size. */
 const MAX_CALL_BYTES = 128 * 1024;
-/** Each `Queue` has at most this many bytes in the node's thread. Further calls wait here until their deadline. */
+/**
+ * A `Queue` stops sending once its unanswered calls take this many bytes in the node's thread. Further calls wait in
+ * the queue, at most until their deadline.
+ */
 const MAX_SENT_BYTES = 32 * 1024 * 1024;
-/** The most memory that is kept in buffers that the node's thread has returned for reuse. */
+/** The node's thread returns buffers for reuse. At most this many bytes of such buffers are kept. */
 const MAX_SPARE_BYTES = 8 * 1024 * 1024;
 /** The estimated memory that a call takes in the node's thread, in addition to its payload. */
 const CALL_BYTES = 512;
-/** If the node's thread hangs, it cannot enforce deadlines. So a call also fails here, this long after its deadline. */
+/**
+ * If the node's thread hangs, it cannot enforce deadlines. So the application's thread also rejects a call, this long
+ * after the call's deadline.
+ */
 const GRACE_MILLIS = 1000;
 const MAX_ID = 2 ** 30 - 1;
 const NO_BYTES = new Uint8Array(0);
@@ -42,8 +48,9 @@ export interface OutgoingRequest {
 }
 
 /**
- * Flow control for one kind of call. Writes, queries and other requests have separate queues. In a shared queue,
- * queries that wait for a write could block that write, and writes that wait for a quorum could block health probes.
+ * Flow control for one kind of call. Writes, queries and other requests have separate queues, because a shared queue
+ * could fill up with calls that are waiting. Queries that wait for a write could then block that very write, and writes
+ * that wait for a quorum could block health probes.
  */
 class Queue {
   readonly unsent = new Set<Outgoing>();
@@ -96,7 +103,7 @@ export class Caller {
       checkCallOptions(options);
       checkQuery(query);
     } catch (refusal) {
-      return Promise.reject(refusal); // `read` is not async, since that would cost each query a second promise
+      return Promise.reject(refusal); // `read` is not async, because that would allocate a second promise per query
     }
     return this.#reads.batchFor(ENTRY_HEADER_BYTES + query.length, options).add(query);
   }
@@ -120,19 +127,19 @@ export class Caller {
     this.#spares.give(Buffer.from(memory));
   }
 
-  /** Resolves when the calls that are open now have ended. */
+  /** Resolves when all currently pending calls have settled. */
   async settled(): Promise<void> {
     const unsent = this.#queues.flatMap((queue) => [...queue.unsent]);
     const open = [...unsent, ...this.#sent.values()].filter(({ call }) => !call.settled);
     await Promise.all(open.map(({ call }) => new Promise<void>((resolve) => call.onEnd(resolve))));
   }
 
-  /** Makes all further calls reject with CLOSED. Open calls can still be answered. */
+  /** Makes all further calls reject with CLOSED. Pending calls can still be answered. */
   close(why: string): void {
     this.#whyClosed ??= why;
   }
 
-  /** Rejects all open calls. Call this when the node's thread has ended, so that no more answers can arrive. */
+  /** Rejects all pending calls. Call this when the node's thread has exited and no more answers can arrive. */
   abandon(): void {
     this.#whyClosed ??= 'the node was stopped';
     this.#sent.clear();
@@ -194,8 +201,8 @@ export class Caller {
 
   #send(outgoing: Outgoing, now: number): void {
     const { id, call, request, queue } = outgoing;
-    // The time between the call and the end of the application's tick does not count against the deadline, because the
-    // cluster did not cause that delay. Time spent in a full queue does count.
+    // A call is sent only when the application's current tick ends. That delay does not count against the deadline,
+    // because the cluster did not cause it. Time spent waiting in a full queue does count.
     const deadlineMillis = Math.max(1, Math.round(call.deadlineAt - (queue.isFull ? now : call.beganAt)));
     outgoing.value = deadlineMillis;
     if (request === null) this.#frames.add(outgoing);
@@ -204,7 +211,9 @@ export class Caller {
       try {
         this.#post({ kind: 'request', id, name: request.name, input: request.input, deadlineMillis }, request.transfer);
       } catch (cause) {
-        call.reject(new ScriptoriumError('BAD_OPTION', `give plain data: ${(cause as Error).message}`, { cause }));
+        call.reject(
+          new ScriptoriumError('BAD_OPTION', `the input must be plain data: ${(cause as Error).message}`, { cause }),
+        );
         return;
       }
     }

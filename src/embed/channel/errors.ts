@@ -1,5 +1,6 @@
 /**
- * Encodes errors for sending between threads. Structured cloning alone would lose `code`, `outcome` and other fields.
+ * Encodes the errors that an embedded node sends between threads. Structured cloning alone would lose `code`, `outcome`
+ * and other fields.
  */
 import { inspect, types } from 'node:util';
 import { type ErrorCode, ScriptoriumError } from '../../base/errors.ts';

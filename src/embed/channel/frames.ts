@@ -1,7 +1,7 @@
 /**
  * Encodes commands, queries and their answers for the message port between the application's thread and the node's
- * thread. All items of one tick are written into one binary message, a frame, so that the other thread wakes only once.
- * Cloning an object for each item would cost more than the call itself.
+ * thread. All calls or answers of one event loop tick are written into one binary message, a frame, so that the other
+ * thread wakes only once. Posting each call as an object would cost more than executing the call.
  */
 import type { MessagePort } from 'node:worker_threads';
 import type { BufferPool } from '../../base/buffer-pool.ts';
@@ -35,10 +35,14 @@ export const READS = 4;
 export type Frame = Uint8Array<ArrayBuffer> | string;
 
 const HEADER_BYTES = 24;
-/** Frames are limited, because keeping one answer keeps its whole frame in memory. A larger item gets its own frame. */
+/**
+ * Maximum size of a frame. An answer is a view of its frame, so an application that keeps one answer keeps the whole
+ * frame in memory. An item above this size gets a frame of its own.
+ */
 const MAX_FRAME_BYTES = 256 * 1024;
 /**
- * The node's thread returns the buffer of a frame of at least this size for reuse. Smaller buffers are not worth it.
+ * If a frame has at least this size, the node's thread sends its buffer back to the application's thread for reuse.
+ * Smaller buffers are not worth sending back.
  */
 export const MIN_REUSED_BYTES = 32 * 1024;
 const smallFrame = Buffer.allocUnsafeSlow(2048);
@@ -61,7 +65,7 @@ export class FrameWriter {
     return this.#bytes === 0;
   }
 
-  /** Adds an item to the next frame. The item's bytes are not copied until `flush`, and must not change before. */
+  /** Adds an item to the next frame. The item's bytes are copied only by `flush`, and must not change until then. */
   add(item: Item): void {
     const bytes = HEADER_BYTES + item.bytes.length;
     if (this.#bytes + bytes > MAX_FRAME_BYTES) this.flush();

@@ -1,6 +1,6 @@
 /**
- * The messages between the application's thread and the node's thread, apart from the frames in frames.ts. One port
- * carries both messages and frames, so they arrive in the order in which they were sent.
+ * The messages between the application's thread and the node's thread. Commands and queries travel in binary frames
+ * instead (frames.ts). One port carries both messages and frames, so they arrive in the order in which they were sent.
  */
 import type { Logger } from '../../base/log.ts';
 import type { EncodedError } from './errors.ts';
@@ -19,7 +19,7 @@ export type ToThread = Request | { readonly kind: 'abort'; readonly id: number }
 
 export type Answer =
   | { readonly kind: 'result'; readonly id: number; readonly result: unknown }
-  /** If `position` is set, only the query at that position in the call has failed. */
+  /** A call may hold several queries. If `position` is set, only the query at that position has failed. */
   | { readonly kind: 'error'; readonly id: number; readonly position?: number; readonly error: EncodedError };
 
 export type Output =
@@ -29,7 +29,7 @@ export type Output =
 export type FromThread =
   | Answer
   | Output
-  /** Returns the buffer of a frame of calls that is no longer needed, so that the application's thread can reuse it. */
+  /** Gives back the buffer of a frame that the node's thread no longer needs, for the application's thread to reuse. */
   | { readonly kind: 'spare'; readonly memory: ArrayBuffer }
   | { readonly kind: 'started'; readonly address: string }
   | { readonly kind: 'view'; readonly view: View }

@@ -17,7 +17,7 @@ const sizeOf = (output: Output): number => MESSAGE_BYTES + (output.kind === 'pri
 
 /**
  * Redirects stdout and stderr of the node's thread to `port`, and returns a logger that also writes to `port`. `unread`
- * is a counter in shared memory of the bytes that the application's thread has yet to write.
+ * is a counter in shared memory. It holds the number of bytes that the application's thread has yet to write.
  */
 export function redirectOutput(port: MessagePort, unread: Int32Array): Logger {
   let dropped = 0;
@@ -26,7 +26,7 @@ export function redirectOutput(port: MessagePort, unread: Int32Array): Logger {
     port.postMessage(output);
   };
   const send = (output: Output): void => {
-    // Other output may use only half of the limit, so that there is still room for warnings and errors.
+    // Only warnings and errors may use the whole limit. All other output may use half, which leaves room for them.
     const isWarning = output.kind === 'log' && (output.level === 'warn' || output.level === 'error');
     if (Atomics.load(unread, 0) > (isWarning ? MAX_UNREAD_BYTES : MAX_UNREAD_BYTES / 2)) {
       dropped++;
@@ -60,8 +60,8 @@ export function writeOutput(output: Output, unread: Int32Array, log: Logger): vo
 const ignore = (): void => {};
 
 /**
- * Writes to a stream and ignores errors, so that a closed pipe does not end the process. A stream emits its `error`
- * event right after the write callback, so the callback can still add a listener.
+ * Writes to a stream and ignores errors, so that a closed pipe does not end the process. An `error` event without a
+ * listener would throw. The event comes right after the write callback, so the callback can still add a listener.
  */
 function print(stream: NodeJS.WriteStream, text: string | Uint8Array): void {
   stream.write(text, (error) => error && stream.off('error', ignore).once('error', ignore));

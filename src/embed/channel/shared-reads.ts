@@ -1,12 +1,12 @@
 /**
- * Combines the queries of one tick that have equal options into one call to the node's thread. They share a message and
- * a deadline, so that each query costs little more than its promise. Unlike the commands of a call, the queries are
- * answered individually, because some queries wait for a change of the state.
+ * Combines an application's queries into one call to the node's thread, if they are made in the same tick of the event
+ * loop and have equal options. The queries share a message and a deadline, so each costs little more than its promise.
+ * Each query is still answered separately, because a query that waits for a state change must not delay the others.
  */
 import { EncodedCommands } from '../../node/client/encoded-commands.ts';
 import { ENTRY_HEADER_BYTES } from '../../wire/batch/entries.ts';
 
-/** An answer, or a rejected promise. Resolving with the latter rejects, so no `reject` function has to be stored. */
+/** An answer, or a rejected promise. `resolve(rejectedPromise)` rejects the query, so `reject` need not be stored. */
 type Outcome = Uint8Array | Promise<never>;
 
 export class SharedReads {

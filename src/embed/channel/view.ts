@@ -11,7 +11,7 @@ export interface Leader {
   readonly isSelf: boolean;
 }
 
-/** A node that keeps the log. */
+/** A node that stores a copy of the log. */
 export interface Member {
   /** `host:port` of the node. */
   readonly address: string;

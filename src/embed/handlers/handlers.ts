@@ -31,7 +31,7 @@ import type { MountedStreams } from './streams.ts';
 const REGISTRY = withMethods('a Registry of prom-client', 'registerMetric', 'getSingleMetric', 'removeSingleMetric');
 const NOT_FOUND = plain(
   404,
-  'not executed: there is no such path, or the handler lacks the option `prefix` or `allow`',
+  'not executed: there is no such path; if there should be, check the options `prefix` and `allow` of the handler',
 );
 const FORBIDDEN = plain(403, 'this page is served only if the option `allow` accepts the request');
 const FAILED = plain(500, "not executed: the request could not be checked; see the server's log");
@@ -40,7 +40,10 @@ function send({ head, responder }: Incoming, { code, headers, body }: Page): voi
   responder.respond(code, headers, head.method === 'HEAD' ? null : body, false);
 }
 
-/** Returns a listener for `node:http`. Its library is imported on demand, since an application may use only `fetch`. */
+/**
+ * Returns a listener for `node:http`. fetch-listener.ts is imported on demand, because an application that uses only
+ * `handler.fetch` does not need it.
+ */
 async function nodeListener(handle: (incoming: Incoming) => void) {
   const { fetchListener } = await import('../../net/fetch-listener.ts');
   return fetchListener(
@@ -62,7 +65,8 @@ export class Handlers {
   readonly #service: LogService;
   readonly #thread: Thread;
   /**
-   * The pages being fetched from the node's thread. Equal requests share a fetch, so probes cannot flood that thread.
+   * The pages that are being fetched from the node's thread. Identical requests share one fetch, so that frequent
+   * health probes cannot flood that thread.
    */
   readonly #pages = new Map<string, Promise<Page>>();
   readonly #registrations = new Set<Registration>();
@@ -90,8 +94,8 @@ export class Handlers {
       const isProbe = PROBES.includes(path);
       if (!isProbe && !(await isAllowed())) return send(incoming, FORBIDDEN);
       const page = await this.#page(incoming.head.method, path);
-      // The reason why a node is not ready names its peers, so only allowed requests may see it. A health probe has no
-      // credentials, which may make `allow` throw; that counts as a refusal.
+      // The page of a failed health probe gives a reason that names the node's peers, so only requests that `allow`
+      // accepts may see it. A probe usually has no credentials, which may make `allow` throw. That counts as a refusal.
       const isHidden = isProbe && page.code >= 500 && !(await isAllowed().catch(() => false));
       send(incoming, isHidden ? plain(page.code, 'not ready') : page);
     });
@@ -129,7 +133,8 @@ export class Handlers {
 
   readonly #raiseAlarm: Alarms['raise'] = (kind, message, options = {}) => {
     const cause = options.cause === undefined ? undefined : shown(options.cause);
-    this.#thread.request('raiseAlarm', [kind, message, { ...options, cause }]).catch(() => {}); // fails once stopped
+    // The request fails once the node has stopped, and the alarm no longer matters then.
+    this.#thread.request('raiseAlarm', [kind, message, { ...options, cause }]).catch(() => {});
   };
 
   /** Builds a handler that calls `serve` for each path that `owns` accepts. Both get the path without the prefix. */

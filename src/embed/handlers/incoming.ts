@@ -1,7 +1,8 @@
 /**
- * Adapts a request to the application's HTTP server to the interfaces that the streams server uses (`RequestHead`,
- * `Responder`), and turns the answer into a `Response` of the Fetch API. A request from `node:http` is first converted
- * to a `Request` by `@hono/node-server`. It then takes the same path, but also has a `NodeConnection`.
+ * Lets an application serve streams from its own HTTP server. Each request is adapted to the interfaces of the streams
+ * server (`RequestHead`, `Responder`), and the answer becomes a `Response` of the Fetch API. A request from `node:http`
+ * is first converted to a Fetch `Request` by `@hono/node-server`. It is then handled like any other, except that a
+ * `NodeConnection` gives access to its socket.
  */
 import type { ResponseHeaders } from '../../apps/streams/http/exchange.ts';
 import type { RequestEvents, RequestHead, Responder } from '../../apps/streams/http/listener.ts';
@@ -17,7 +18,8 @@ export interface Incoming {
   /** Whether a middleware has consumed the body without keeping its bytes. */
   isBodyLost(): boolean;
   /**
-   * Starts to deliver the body and the end of the request to `events`. The end is reported even if the client is gone.
+   * Starts to pass the request's body to `events`. The end of the request is always reported, even if the client has
+   * disconnected.
    */
   connect(events: RequestEvents): void;
 }
@@ -55,7 +57,7 @@ export function fromNode(converted: Request, resolve: Resolve, connection: NodeC
   };
 }
 
-/** Backpressure: `write` returns false once this many bytes were written since the server last pulled from the body. */
+/** `write` signals backpressure once this many bytes were written since the HTTP server last read from the body. */
 const MAX_UNTAKEN_BYTES = 16 * 1024;
 
 class FetchResponder implements Responder {
@@ -69,8 +71,8 @@ class FetchResponder implements Responder {
   #isClosed = false;
 
   constructor(request: Request, resolve: Resolve, connection: NodeConnection | null) {
-    // HTTP/1.0 has no chunked responses, and needs a length. A `Request` does not reveal its HTTP version, so guess it
-    // from `Connection: close`, which nginx sends with HTTP/1.0.
+    // HTTP/1.0 has no chunked responses, and needs a length. A `Request` does not reveal its HTTP version, so treat the
+    // header `Connection: close` as a sign of HTTP/1.0. nginx sends that header when it proxies with HTTP/1.0.
     this.needsLength =
       connection === null
         ? request.headers.get('connection')?.toLowerCase() === 'close'
@@ -95,8 +97,8 @@ class FetchResponder implements Responder {
   }
 
   /**
-   * Waits one microtask before it fails the response's body. When a client disconnects, the server cancels the body in
-   * the same turn. If the body failed first, the server would log an error.
+   * Aborts the response after one microtask. When a client disconnects, the HTTP server cancels the response's body in
+   * the same turn. The delay lets that happen first, because the server logs an error if the body fails earlier.
    */
   readonly #onAbort = (): void => queueMicrotask(() => this.destroy());
 
@@ -135,8 +137,8 @@ class FetchResponder implements Responder {
         },
         cancel: () => this.#close(),
       },
-      // Without a buffer, `pull` is called only when the server wants more. A chunk that the server holds stays
-      // counted.
+      // Without a buffer, `pull` is called only when the HTTP server wants more. So a chunk that the server is still
+      // sending continues to count in `#untakenBytes`.
       { highWaterMark: 0 },
     );
     const known = length !== undefined && { 'content-length': String(length) };
@@ -166,11 +168,11 @@ class FetchResponder implements Responder {
     this.#close();
   }
 
-  /** Aborts the response of a `fetch`-style server. The socket is out of reach, so the response itself must fail. */
+  /** Aborts the response of a `fetch`-style server. There is no socket to close, so the response itself must fail. */
   #cutOff(): void {
     if (this.#body === undefined)
-      this.#resolve(new Response('outcome unknown: the request was ended\n', { status: 504 }));
-    else this.#body.error(new Error('the response was cut off; its reader can resume at its last offset'));
+      this.#resolve(new Response('outcome unknown: the request was aborted\n', { status: 504 }));
+    else this.#body.error(new Error('the response was cut off; the client can resume from its last offset'));
   }
 
   #close(): void {

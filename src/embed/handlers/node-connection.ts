@@ -3,8 +3,8 @@
  *
  * The handlers are written for `Request` and `Response` of the Fetch API, which hide the connection. But the limits on
  * slow clients need the connection: a response counts against the limits until it is sent, and a client that stalls
- * must be disconnected. Those classes also hide what a middleware has done to the request. A server that calls the
- * handler's `fetch` function does not get these protections.
+ * must be disconnected. `Request` also hides whether a middleware has already read the body or sent an answer. If a
+ * server calls a handler's `fetch` function directly, there is no `NodeConnection`, and these checks do not apply.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
@@ -14,8 +14,8 @@ import { MAX_PIPELINED } from '../../apps/streams/http/node-request.ts';
 const openRequests = new WeakMap<Socket, Set<RequestEvents>>();
 
 /**
- * Returns the open requests of a socket, which are all closed when the socket closes. This is needed because the
- * response to a pipelined request gets no event when its connection is lost.
+ * Returns the set of open requests on a socket. When the socket closes, `closed` is called for each of them. This is
+ * needed because Node.js emits no event on the response to a pipelined request when the connection is lost.
  */
 function requestsOn(socket: Socket): Set<RequestEvents> {
   const known = openRequests.get(socket);
@@ -64,8 +64,8 @@ export class NodeConnection {
   }
 
   /**
-   * Calls `events.closed` when the response has been sent or the connection is lost. Returns false if that has already
-   * happened. A connection with too many pipelined requests is closed.
+   * Calls `events.closed` when the response has been sent or the connection is lost. Returns false if the request was
+   * already answered or the connection is already lost. Closes a connection that has too many pipelined requests.
    */
   watch(events: RequestEvents): boolean {
     const requests = requestsOn(this.#socket);

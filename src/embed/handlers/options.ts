@@ -6,7 +6,10 @@ import { FUNCTION, matching, optionsCheck, required, rule, TEXT } from '../../ba
 export interface HttpHandler {
   /** For `node:http` and Express. A path that the handler does not serve goes to `next`, or gets 404 without `next`. */
   (request: IncomingMessage, response: ServerResponse, next?: () => void): void;
-  /** For Hono, and other servers that use the classes of `fetch`. It needs no `this`, and never rejects. */
+  /**
+   * For Hono, and other servers that use the standard `Request` and `Response`. The function can be passed on without
+   * binding, and never rejects.
+   */
   readonly fetch: (request: Request) => Promise<Response>;
 }
 
@@ -15,7 +18,7 @@ export interface HttpRequest {
   /** The request's headers, by their names in lower case. */
   readonly headers: Readonly<Record<string, string | undefined>>;
   /**
-   * The server's request object, with all that middleware has added, such as a session. Cast it to your server's type.
+   * The server's request object, with whatever middleware has added, such as a session. Cast it to your server's type.
    */
   readonly raw: IncomingMessage | Request;
 }
@@ -34,7 +37,7 @@ export interface AdminHandlerOptions extends HandlerOptions {
   /**
    * Returns true if the request may see the dashboard, `/status`, `/metrics`, and why the node is not ready. These show
    * addresses, the names of logs, and errors that may quote data.
-   * @defaultValue nobody may: only `/livez` and `/readyz` answer
+   * @defaultValue no request is allowed, so only `/livez` and `/readyz` answer
    */
   readonly allow?: (request: HttpRequest) => boolean | Promise<boolean>;
 }
@@ -60,9 +63,9 @@ export interface MetricsRegistry {
   readonly removeSingleMetric: (name: string) => void;
 }
 
-const prefix = matching('a path such as /admin, without a slash at its end', /^(\/[^/?#\s]+)*$/);
+const prefix = matching('a path such as /admin, without a trailing slash', /^(\/[^/?#\s]+)*$/);
 const ACCESS = rule(
-  'the names of streams as an array, or a function of name and request',
+  'an array of stream names, or a function that takes a name and a request',
   (value) => FUNCTION.accepts(value) || (Array.isArray(value) && value.every(TEXT.accepts)),
 );
 

@@ -37,8 +37,8 @@ export class Registration {
   }
 
   /**
-   * Fetches the metrics of all nodes, and registers any new names. A registry lists its metrics before it asks for
-   * their values, so a name that is found during a scrape first appears in the next scrape.
+   * Fetches the metrics of all nodes, and registers any new names. During a scrape, the registry has already listed its
+   * metrics by the time that this runs. A name that is registered then appears only in the following scrape.
    */
   async #collect(): Promise<readonly Metric[]> {
     const metrics = merged(...(await Promise.all(Array.from(this.#sources, (source) => source()))));
@@ -53,7 +53,8 @@ export class Registration {
   }
 
   /**
-   * Returns the samples of one metric. A scrape asks for all metrics at once, so they share one request to each node.
+   * Returns the samples of one metric. A scrape calls this concurrently for all metrics, and the calls share one
+   * request to each node.
    */
   async #samplesOf(wanted: string): Promise<Metric['samples']> {
     this.#scrape ??= this.#collect().finally(() => (this.#scrape = null));

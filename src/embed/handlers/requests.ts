@@ -1,6 +1,6 @@
 /**
- * The functions that the HTTP handlers (handlers.ts) call in the node's thread, where the servers are: rendering admin
- * pages, reading metrics and raising alarms. They are part of `REQUESTS` in ../requests.ts.
+ * The functions that the HTTP handlers (handlers.ts) call in the node's thread, which runs the scribe and the worker.
+ * They render admin pages, read metrics and raise alarms. They are part of `REQUESTS` in ../requests.ts.
  */
 import type { AlarmKind, AlarmOptions } from '../../base/alarms/alarms.ts';
 import type { ServiceMetric } from '../../net/status/services.ts';
@@ -9,7 +9,10 @@ import { withLabels } from '../../ops/admin/exposition.ts';
 import type { AdminNode } from '../../ops/admin/nodes.ts';
 import type { Answers } from '../../ops/admin/pages.ts';
 
-/** The statistics of the streams. They are served in the application's thread, which sends this with its requests. */
+/**
+ * The status and metrics of the HTTP streams. The application's thread serves the streams, so that thread sends this
+ * report along with its requests.
+ */
 export interface StreamsReport {
   readonly status: object;
   readonly metrics: readonly ServiceMetric[];

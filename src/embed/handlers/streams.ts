@@ -2,8 +2,8 @@
  * Serves named logs as Durable Streams from the application's own HTTP server, for `node.streams()`.
  *
  * The request handler and the limits are the same as on a worker's own HTTP port (apps/streams). Only authorization
- * differs. On that port, a request carries a token. Here the application decides, perhaps by a cookie. Browsers also
- * send cookies with requests from other sites, so this file guards against cross-site request forgery.
+ * differs. On that port, a request carries a token. Here the application decides, perhaps based on a cookie. Browsers
+ * send cookies even with requests that other sites trigger, so this file guards against cross-site request forgery.
  */
 import { NOBODY } from '../../apps/streams/http/access.ts';
 import { type Admitted, checkForm, Refusal } from '../../apps/streams/http/admission.ts';
@@ -22,17 +22,20 @@ import type { StreamAccess, StreamsHandlerOptions } from './options.ts';
 import type { StreamsReport } from './requests.ts';
 
 const FORKED_FROM = 'stream-forked-from';
-const BAD_NAME = new Refusal(400, 'not executed: a name has 1 to 200 visible ASCII characters');
+const BAD_NAME = new Refusal(400, 'not executed: a stream name must be 1 to 200 visible ASCII characters');
 const FORBIDDEN = new Refusal(403, 'not executed: the application does not allow this request');
 const FORGED = new Refusal(
   403,
-  'not executed: a page of another origin must send the header X-Requested-With with this',
+  'not executed: a page of another origin must send the header X-Requested-With with this request',
 );
-const STOPPED = new Refusal(503, 'not executed: this node has stopped; try another');
-const BODY_LOST = new Refusal(500, 'not executed: a middleware has parsed the body; mount the streams before it');
+const STOPPED = new Refusal(503, 'not executed: this node has stopped; try another node');
+const BODY_LOST = new Refusal(
+  500,
+  'not executed: a middleware has already parsed the body; mount the streams before that middleware',
+);
 const NO_LOGS = new Refusal(
   501,
-  'not executed: streams need the role worker, and a state machine with named logs (scriptorium/logs, or a typed one)',
+  'not executed: streams need a node with the role `worker`, and either a typed state machine or scriptorium/logs',
 );
 
 /** What the streams need from the embedded node. */
@@ -42,7 +45,7 @@ export interface StreamsHost extends Pick<Alarms, 'raise'> {
   hasLogs(signal: AbortSignal): Promise<boolean>;
 }
 
-/** A node has one instance, so that all its stream handlers share the same limits and the same waiting reads. */
+/** Serves the streams of one node. All its stream handlers use one instance, to share limits and waiting reads. */
 export class MountedStreams {
   readonly #host: StreamsHost;
   readonly #handler: StreamsHandler;
@@ -81,7 +84,7 @@ export class MountedStreams {
     const head = { ...incoming.head, path, headers: withOwnSource(incoming.head.headers) };
     let verdict = checkForm(head, this.#calls.limits) ?? (await authorize(head, incoming, options));
     if (!(verdict instanceof Refusal) && incoming.isBodyLost()) {
-      // A middleware has parsed the body. Serializing it again could change it, since large integers lose digits.
+      // The raw body is gone. Serializing the parsed body again could change it, because large integers lose digits.
       this.#calls.failed(BODY_LOST.text);
       verdict = BODY_LOST;
     }
@@ -165,9 +168,9 @@ function mayBeForged({ method, headers }: RequestHead): boolean {
 }
 
 /**
- * Adapts response headers to the application's server. Removes the CORS headers, which are the application's business,
- * and forbids shared caches. `no-transform` disables compression middleware, which would delay events and weaken the
- * ETags that `If-Match` needs.
+ * Adapts response headers to the application's server. Removes the CORS headers, because the application sets its own,
+ * and forbids shared caches. `no-transform` disables compression middleware. Such middleware would delay events, and
+ * would turn ETags into weak ETags, which `If-Match` does not accept.
  */
 function ownHeaders(headers: ResponseHeaders): ResponseHeaders {
   return {

@@ -30,11 +30,11 @@ export function callerKey(security: Security | undefined): string {
   return security?.isApplication === true ? randomHex(16) : OPERATOR_PREFIX + randomHex(10);
 }
 
-/** Whether a caller may use the links that are reserved for servers. With TLS, it needs a server's certificate. */
+/** Whether a caller may use the links that are reserved for servers. With TLS, it must have a server's certificate. */
 const isServerCalling = ({ certified }: Pick<Link, 'certified'>, key: string): boolean =>
   key.startsWith(SERVER_PREFIX) && (certified === null || certified.role === 'scribe' || certified.role === 'worker');
 
-/** Whether a caller may use the links that are reserved for operators. With TLS, a client's certificate is refused. */
+/** Whether a caller may use the links that are reserved for operators. A client's certificate does not qualify. */
 const isOperatorCalling = ({ certified }: Pick<Link, 'certified'>, key: string): boolean =>
   key.startsWith(OPERATOR_PREFIX) && certified?.role !== 'client';
 

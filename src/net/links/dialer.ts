@@ -9,7 +9,7 @@ import type { PeerKey } from '../../core/messages.ts';
 
 const FIRST_BACKOFF_MILLIS = 20;
 const MAX_BACKOFF_MILLIS = 1000;
-/** If a link has lasted at least this many milliseconds before it breaks, the first retry is immediate again. */
+/** If a link breaks after it has lasted at least this long, the backoff is reset, and the first retry is immediate. */
 const SETTLED_MILLIS = 1000;
 
 /**
@@ -50,7 +50,7 @@ export class Dialer {
     return this.#lastFailure;
   }
 
-  /** The peer that has answered at the address that is dialled; null if no peer answers there. */
+  /** The peer that has answered at `address`. Null if no peer answers there now. */
   get leadsTo(): PeerKey | null {
     return this.#leadsTo;
   }
@@ -79,7 +79,7 @@ export class Dialer {
     this.#coveredBy = by;
   }
 
-  /** Called when the link to the peer `key` is lost. Resumes dialling if that link was the reason for `covered`. */
+  /** Called when the link to the peer `key` is lost. Resumes dialling if it was suspended because of that link. */
   peerGone(key: PeerKey): void {
     if (this.#stopped || this.#state !== 'covered' || this.#coveredBy !== key) return;
     this.#dialLater();

@@ -4,7 +4,7 @@
  * A link is a WebSocket connection that carries binary frames (docs/internals/wire-format.md). A peer is another
  * server, and a client is any other caller. The server's driver tells `Links` which addresses to dial, sends protocol
  * messages through it, and is called back when links come and go and when messages arrive. `Links` keeps at most one
- * link to each peer. It closes a link on malformed input. `send` may lose a message; the protocol tolerates that (R15).
+ * link to each peer, and closes a link on malformed input. `send` may lose messages; the protocol allows that (R15).
  *
  * The rest of src/net:
  * - links/ has the parts of this class: redialling (dialer.ts), the handshake (handshaking.ts), decoding and keep-alive
@@ -13,7 +13,7 @@
  * - rpc/ is the calling side of requests and replies, used by clients and by servers that act as clients.
  * - status/ defines the status that servers report.
  * - tls/ loads, issues and checks certificates.
- * - The files at the top open TCP ports, limit their connections and resolve host names.
+ * - The files directly in src/net open TCP ports, limit their connections and resolve host names.
  */
 
 import type { NativeLink } from '../../base/addon/addon.ts';
@@ -51,20 +51,20 @@ import type { Link, LinkHandlers, Listener, Transport } from './transport/transp
 /** Maximum number of unsent bytes on one link: eight frames of maximum size. A link with more is closed. */
 const MAX_OUTBOX_BYTES = 8 * MAX_FRAME_BYTES;
 const MAX_ACCEPTED_LINKS = 1024;
-/** Connections may exceed the maximum number of links by this share, to leave room for unfinished handshakes. */
+/** The limit on connections exceeds the limit on links by this fraction, to leave room for unfinished handshakes. */
 const UNAUTHENTICATED_SHARE = 1 / 8;
 /** Our own WebSocket close code, for a link that is closed because another link reaches the same peer. */
 const CLOSE_REPLACED = 4000;
-/** How long an alarm about a duplicate server or cluster lasts. A duplicate that still runs renews the alarm sooner. */
+/** How long an alarm about a duplicate server or cluster lasts. While the duplicate runs, the alarm is renewed. */
 const DUPLICATE_MILLIS = 5 * SWEEP_MILLIS;
 
 export interface LinksHandlers {
-  /** Called when a handshake with a peer succeeds. `linkDown` is not called for an older link that is replaced. */
+  /** Called when a handshake with a peer succeeds. If an older link is replaced, `linkDown` is not called first. */
   linkUp(key: PeerKey, peer: Peer): void;
   linkDown(key: PeerKey): void;
   /** Called for each message from a peer. Without `copyFrames`, its log batches are valid only during the call. */
   message(key: PeerKey, message: Message): void;
-  /** Called repeatedly while a large message from a peer arrives, so that requests to this peer do not time out. */
+  /** Called repeatedly while a large message from a peer is arriving, so that requests to this peer do not time out. */
   moving?(key: PeerKey): void;
   /** Called when a client has finished its handshake. Returns handlers for the client, or undefined to refuse it. */
   client(link: Link, client: LinkIdentity, protocol: number): LinkHandlers | undefined;
@@ -72,7 +72,7 @@ export interface LinksHandlers {
 
 export interface LinksOptions {
   readonly transport: Transport;
-  /** Who may connect. By default, only processes on this machine may. */
+  /** Who may connect. By default, only processes on this host may connect. */
   readonly security?: Security | undefined;
   readonly clusterId: string;
   /** The identity that this server sends in handshakes. The port in its address may be 0 until the server listens. */
@@ -86,7 +86,7 @@ export interface LinksOptions {
   readonly handlers: LinksHandlers;
   /**
    * Returns the newest cluster configuration that this server knows. It is used to refuse servers whose protocol
-   * version is too old for the configuration and, with TLS, scribes that are not members.
+   * version is too old for that configuration. With TLS, it is also used to refuse scribes that are not members.
    */
   configuration?(): Configuration | undefined;
 }
@@ -96,13 +96,13 @@ export interface LinksStatus {
   /** The transport of the links that are not native: `uws`, `ws`, or `tls` (which is `ws` with certificates). */
   readonly transport: string;
   /**
-   * Why this server cannot use native links, which the C++ addon serves and which the scribes' fast path needs. Null if
-   * it can use them. Absent in the status of an older server.
+   * The reason why this server cannot use native links, or null if it can. The C++ addon serves native links, and the
+   * scribes' fast path needs them. Absent if the server runs an older version of scriptorium.
    */
   readonly nativeUnavailableReason?: string | null;
   /**
-   * The ids of the workers (for a scribe) or scribes (for a worker) whose link is not native at both ends. Absent in
-   * the status of an older server.
+   * The ids of the peers whose link to this server is not native on one end or on both. A scribe lists only workers,
+   * and a worker lists only scribes. Absent if the server runs an older version of scriptorium.
    */
   readonly notNativeWith?: readonly string[];
   /** The servers that this server has a link to, with the bytes that wait to be sent to each. */
@@ -119,9 +119,9 @@ export interface LinksStatus {
     readonly state: WantedState;
     readonly failure: string | null;
   }[];
-  /** The workers that have spoken an older protocol to this server. */
+  /** The workers, connected now or recently, that speak only an older protocol version than this server. */
   readonly olderWorkers: readonly OlderWorker[];
-  /** Number of open links that peers and clients dialled. */
+  /** Number of open incoming links, from both peers and clients. */
   readonly accepted: number;
   /** Number of failed handshakes, both on dialled and on accepted links. */
   readonly refusals: number;
@@ -136,14 +136,16 @@ export function describeTransport(links: LinksStatus | null): string {
   if (whyNotNative === undefined) return transport;
   if (whyNotNative !== null) return `${transport}; replication is not native, because ${whyNotNative}`;
   const but =
-    notNativeWith.length === 0 ? '' : `; not with ${notNativeWith.join(', ')}: not offered, or no descriptor was left`;
+    notNativeWith.length === 0
+      ? ''
+      : `; not with ${notNativeWith.join(', ')}: the peer offered no native link, or no file descriptor was free`;
   return `native for replication, else ${transport}${but}`;
 }
 
 /**
- * Returns another live worker that has the same id as `worker`, or null (P14). A worker at the same address does not
- * count, because it is an earlier run that has ended. A duplicate id is an operator's mistake, but elections stay safe,
- * because a vote names one run of a process and not an id (R1).
+ * Returns a worker in `others` that has the same id as `worker`, or null if there is none (P14). A worker at the same
+ * address does not count, because it must be an earlier incarnation that has exited. A duplicate id is an operator's
+ * mistake, but elections stay safe, because scribes vote for an incarnation and not for an id (R1).
  */
 export function findDuplicate(worker: WorkerIdentity, others: Iterable<Peer>): WorkerIdentity | null {
   for (const other of others) {
@@ -154,7 +156,7 @@ export function findDuplicate(worker: WorkerIdentity, others: Iterable<Peer>): W
   return null;
 }
 
-/** Whether this `failure` of a link says that one side does not accept the other's certificate. */
+/** Whether the text of a link's failure says that one side has rejected the other side's certificate. */
 export const isRefusedCertificate = (failure: string | null | undefined): boolean =>
   failure?.startsWith('BAD_CERTIFICATE') === true;
 
@@ -201,13 +203,16 @@ export class Links {
   }
 
   /**
-   * Opens this server's port. Rejects with PORT_IN_USE. Rejects with BAD_OPTION if other machines could connect without
-   * a certificate and the option `insecure` is not set (N07).
+   * Opens this server's port. Rejects with PORT_IN_USE if the port is taken. Rejects with BAD_OPTION if other hosts
+   * could connect without a certificate and the option `insecure` is not set (N07).
    */
   async listen(at: { readonly host: string; readonly port: number }): Promise<Listener> {
     checkHost(at.host, `this ${this.#identity.role}`, this.#options.security ?? LOOPBACK_ONLY);
     if (isAnyHost(at.host) && hostAndPort(this.#identity.address ?? '') === addressOf(at.host, at.port))
-      throw new ScriptoriumError('BAD_OPTION', `others cannot find a server at ${at.host}: advertise its address, too`);
+      throw new ScriptoriumError(
+        'BAD_OPTION',
+        `other hosts cannot reach this server at ${at.host}; specify an address to advertise`,
+      );
     const listener = await this.#options.transport.listen({
       host: at.host,
       port: at.port,
@@ -223,13 +228,14 @@ export class Links {
       refused: (remote, error) => this.#refused(remote, error),
     });
     this.#listener = listener;
-    // Fill in the address only if it is missing or has port 0. Any other address was configured, and may be a proxy's.
+    // Advertise the listening address only if the identity has no address, or one with port 0. Any other address was
+    // configured by the operator, and may be that of a proxy.
     if (this.#identity.address?.endsWith(':0') !== false)
       this.#identity = { ...this.#identity, address: addressOf(at.host, listener.port) };
     return listener;
   }
 
-  /** Dials these addresses, and closes the links that this server has dialled to other addresses. */
+  /** Sets the addresses to which this server keeps links. Dials new addresses, and closes the links to removed ones. */
   want(addresses: ReadonlySet<string>): void {
     if (this.#closed) return;
     for (const [address, wanted] of this.#wanted) {
@@ -254,15 +260,15 @@ export class Links {
     return this.#understands(peer, message) && peer.link.send(this.#frameOf(message));
   }
 
-  /** Sends an optional message. If the peer's protocol is too old for it, the message is dropped and the link stays. */
+  /** Sends an optional message. If the peer's protocol is too old for it, drops the message but keeps the link open. */
   offer(to: PeerKey, message: Message): void {
     const peer = this.#peers.get(to);
     if (peer?.isReader === false && protocolOf(message) <= peer.protocol) this.send(to, message);
   }
 
   /**
-   * Sends these messages in order, and may lose them as `send` does. If consecutive sends carry the same append, all
-   * native links get it in one call of the addon.
+   * Sends these messages in order. Like `send`, it may lose messages. If consecutive elements of `sends` carry the same
+   * `append` message, a single call of the addon sends it on all their native links.
    */
   sendAll(sends: readonly Send[]): void {
     for (let at = 0; at < sends.length; ) {
@@ -281,10 +287,10 @@ export class Links {
     }
   }
 
-  /** Whether the peer's protocol version has `message`. If it does not, this closes the link. */
+  /** Returns whether the peer's protocol version supports `message`. If it does not, also closes the link. */
   #understands(peer: PeerLink, message: Message): boolean {
     const tooNew = whyTooNew(peer.protocol, message);
-    // `Link.close` reports the end of the link later, so the sender is not called back in the middle of its work.
+    // Closing is safe in the middle of a send, because `Link.close` does not call any handler synchronously.
     if (tooNew !== null) peer.link.close(CLOSE_POLICY, `${tooNew.code}: ${tooNew.message}`);
     return tooNew === null;
   }
@@ -298,15 +304,15 @@ export class Links {
   }
 
   /**
-   * Saves a leader from waking up for append replies that cannot yet advance its commit index. Until `quorum` scribes
-   * have stored entries beyond `commit`, the addon holds back plain acknowledgements on native links, for at most 2 ms.
-   * A quorum of 0 turns this off.
+   * Keeps a leader from being woken by append replies that cannot yet advance its commit index. The addon holds back
+   * ordinary acknowledgements on native links until `quorum` scribes have stored entries beyond `commit`, but for at
+   * most 2 ms. Pass a `quorum` of 0 to hold back nothing.
    */
   awaitQuorum(quorum: number, commit: Index): void {
     this.#options.transport.nativeLinks?.awaitQuorum(Math.max(0, quorum - this.#plainReplicationLinks), commit);
   }
 
-  /** Returns for how many milliseconds `awaitQuorum` held back the message that is now being delivered from `key`. */
+  /** Returns how many milliseconds `awaitQuorum` has delayed the message that is being delivered from peer `key`. */
   heldMillisOf(key: PeerKey): number {
     return this.#peers.get(key)?.link.heldMillis ?? 0;
   }
@@ -317,7 +323,7 @@ export class Links {
 
   /**
    * True if no peer's link still refers to the memory of a sent frame, so that the memory may be reused. Native links
-   * never do, because they copy the bytes that the kernel does not accept at once.
+   * never keep such a reference, because they copy the bytes that the kernel does not accept immediately.
    */
   get isAllSent(): boolean {
     for (const { link } of this.#peers.values()) if (link.native == null && link.outboxBytes > 0) return false;
@@ -341,18 +347,18 @@ export class Links {
     );
   }
 
-  /** A BAD_CERTIFICATE error if more than half of the failing dials fail because of certificates; otherwise null. */
+  /** A BAD_CERTIFICATE error if certificates are why more than half of the unconnected addresses fail; else null. */
   get refusal(): ScriptoriumError | null {
     const failing = [...this.#wanted.values()].filter(({ state }) => state !== 'up' && state !== 'covered');
     const refused = failing.filter(({ lastFailure }) => isRefusedCertificate(lastFailure));
     if (2 * refused.length <= failing.length) return null;
     const { address, lastFailure } = refused[0]!;
     const why = lastFailure?.replace('BAD_CERTIFICATE', address);
-    return new ScriptoriumError('BAD_CERTIFICATE', `${why}; \`scriptorium certificate\` makes a new one`);
+    return new ScriptoriumError('BAD_CERTIFICATE', `${why}; create a new certificate with \`scriptorium certificate\``);
   }
 
   /**
-   * Returns the status of all links. A scribe passes `whyNoFastPath` if something keeps it from using its fast path.
+   * Returns the status of all links. A scribe that cannot use its fast path passes the reason as `whyNoFastPath`.
    */
   status(whyNoFastPath: string | null = null): LinksStatus {
     return {
@@ -414,7 +420,9 @@ export class Links {
 
   #whyTooOld(protocol: number): string | null {
     const needed = this.#protocolMin;
-    return protocol < needed ? `this cluster uses protocol ${needed}, you speak only ${protocol}: upgrade` : null;
+    return protocol < needed
+      ? `this cluster uses protocol ${needed}, you speak only ${protocol}; upgrade scriptorium`
+      : null;
   }
 
   #accept(link: Link): LinkHandlers {
@@ -434,12 +442,12 @@ export class Links {
     });
   }
 
-  /** Decides whether to serve a caller that has sent a valid Hello. Throws a ScriptoriumError to refuse the caller. */
+  /** Decides whether to serve a caller whose handshake message is valid. Throws a ScriptoriumError to refuse it. */
   #admit(link: Link, other: LinkIdentity, protocol: number): Admission {
     checkCaller(link.certified, other, this.#members);
     const isReader = other.role === 'worker' && other.id === LOG_READER;
     if (isReader && this.#identity.role === 'worker')
-      throw new ScriptoriumError('HANDSHAKE_FAILED', 'a worker has no log to read; ask a scribe');
+      throw new ScriptoriumError('HANDSHAKE_FAILED', 'a worker does not store the log; read it from a scribe');
     const tooOld = isReader || other.role === 'client' ? null : this.#whyTooOld(protocol);
     if (tooOld !== null) throw new ScriptoriumError('WRONG_PROTOCOL', tooOld);
     if (isReader || other.role === 'client') this.#clients.enter(link, other.key, this.#limiter.admitted + 1);
@@ -498,18 +506,19 @@ export class Links {
     const shouldReport =
       wanted === undefined ? this.#rateLimitedLog.shouldReport(`${hostOf(remote)} ${why}`) : wanted.ended(why);
     const fields = { remote, code: error.code, reason: error.message };
-    // Log no warning if a connection ends before the handshake: cancelled clients and port probes cause this, too.
-    if (wanted === undefined && error.code === 'HANDSHAKE_FAILED') this.#options.log.debug(fields, 'no handshake');
-    else if (shouldReport) this.#options.log.warn(fields, 'no handshake');
+    // Do not warn if an incoming connection closes before the handshake. Cancelled clients and port checks do that too.
+    if (wanted === undefined && error.code === 'HANDSHAKE_FAILED') this.#options.log.debug(fields, 'handshake failed');
+    else if (shouldReport) this.#options.log.warn(fields, 'handshake failed');
   }
 
   /**
-   * Raises an alarm if this server is a cluster of one, and servers of another cluster (`callers`) keep dialling it.
-   * That happens when a member loses both its disk and its list of peers, and bootstraps a new cluster by mistake.
+   * Raises an alarm if this server's cluster has a single scribe, and a server of another cluster has dialled it.
+   * `callers` is the id of that cluster, or is null. This happens when a member loses both its disk and its list of
+   * peers, and bootstraps a new cluster by mistake while its old cluster still dials it.
    */
   #reportIfMissed(callers: string | null): void {
     if (callers === null || this.#options.configuration?.()?.scribes.length !== 1) return;
-    const what = `it is a cluster of one, but servers of the cluster ${callers} call its address`;
+    const what = `it forms a cluster by itself, but servers of the cluster ${callers} are connecting to its address`;
     this.#alarms.raise(SECOND_CLUSTER, what, { forMillis: DUPLICATE_MILLIS });
   }
 
@@ -556,11 +565,11 @@ export class Links {
     peer.wanted?.up(peer.key);
     const older = this.#peers.get(peer.key);
     if (older !== undefined && this.#isCopy(peer, older)) {
-      peer.close(CLOSE_REPLACED, `the disk of this scribe is in use at ${older.listensAt}`);
+      peer.close(CLOSE_REPLACED, `a copy of this scribe is already running at ${older.listensAt}`);
       return;
     }
     if (older !== undefined && this.#staysOver(older, peer)) {
-      peer.close(CLOSE_REPLACED, 'the link dialled the other way stays');
+      peer.close(CLOSE_REPLACED, 'the link in the opposite direction is used instead');
       return;
     }
     this.#peers.set(peer.key, peer);
@@ -572,15 +581,16 @@ export class Links {
   }
 
   /**
-   * Whether `newcomer` is a second scribe that runs on a copy of the directory of `older`, which is still alive. If so,
-   * this raises an alarm. The copy must not take over the original's link, or one disk could vote twice (R26).
+   * Returns whether `newcomer` is a second scribe that runs on a copy of the directory of `older`, while `older` is
+   * still alive. If so, also raises an alarm. The copy must not take over the original's link, because the two share
+   * one identity, which could then vote twice (R26).
    */
   #isCopy(newcomer: PeerLink, older: PeerLink): boolean {
     if (newcomer.peer.role !== 'scribe' || newcomer.listensAt === older.listensAt || !older.isAlive) return false;
     const { scribeId, storageUuid } = newcomer.peer;
     const what =
-      `two scribes run on copies of one directory: ${scribeId} at ${older.listensAt}, ` +
-      `and at ${newcomer.listensAt}, which is not served`;
+      `two scribes run on copies of one directory: ${scribeId} at ${older.listensAt} ` +
+      `and at ${newcomer.listensAt}; the second is refused`;
     this.#alarms.raise(DUPLICATE_SERVER, what, { key: storageUuid, forMillis: DUPLICATE_MILLIS });
     return true;
   }
@@ -596,9 +606,9 @@ export class Links {
   }
 
   /**
-   * Whether to keep the older of two links to the same peer. If both servers dialled each other at about the same time,
-   * both keep the link that was dialled by the server with the smaller key. Otherwise the newer link is kept, because
-   * the older link may be dead.
+   * Returns whether to keep the older of two links to the same peer. Normally the newer link is kept, because the older
+   * link may be dead. But if two servers have dialled each other at about the same time, they must agree on one link.
+   * Both then keep the link that was dialled by the server with the smaller key.
    */
   #staysOver(older: PeerLink, newer: PeerLink): boolean {
     const cross = (older.wanted === null) !== (newer.wanted === null);
@@ -620,7 +630,10 @@ export class Links {
     this.#options.handlers.linkDown(peer.key);
   }
 
-  /** Schedules the periodic check of all links: for silence, duplicates, old protocols, quotas and removed scribes. */
+  /**
+   * Schedules the periodic check of all links. It looks for silent peers, duplicate workers, outdated protocol
+   * versions, exceeded client quotas and scribes that are no longer members.
+   */
   #sweepLater(): () => void {
     return this.#options.clock.setTimer(SWEEP_MILLIS, () => {
       this.#cancelSweep = this.#sweepLater();
@@ -639,7 +652,7 @@ export class Links {
   }
 }
 
-/** Returns the host of `host:port`. A caller is known by its host, because its port changes with each connection. */
+/** Returns the host of `host:port`. Callers are identified by host, because their ports change with each connection. */
 const hostOf = (remote: string): string => remote.slice(0, remote.lastIndexOf(':'));
 
 function identifyPeer(other: LinkIdentity): { key: PeerKey; peer: Peer } {
@@ -647,8 +660,8 @@ function identifyPeer(other: LinkIdentity): { key: PeerKey; peer: Peer } {
   if (role === 'scribe') return { key: scribeKey(key), peer: { role, storageUuid: key, scribeId: id } };
   if (role === 'client') throw new ScriptoriumError('HANDSHAKE_FAILED', 'a client cannot be a peer');
   if (address === null) throw new ScriptoriumError('HANDSHAKE_FAILED', "a worker's handshake must include its address");
-  // A log reader (see permission.ts) greets as a worker. Prefix its key, so that it cannot replace a real worker's
-  // link.
+  // A log reader is a client that poses as a worker in its handshake (see permission.ts). Prefix its key, so that its
+  // link cannot replace a real worker's link.
   return {
     key: workerKey(id === LOG_READER ? `${LOG_READER}:${key}` : key),
     peer: { role, identity: { workerId: id, incarnation: key, address } },

@@ -7,7 +7,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { WorkerIdentity } from '../../core/types.ts';
 import { PROTOCOL_MAX } from '../../wire/protocols.ts';
 
-/** A worker that stays away for this long is taken to have left the cluster. */
+/** A worker that has been disconnected for this long is assumed to have left the cluster. */
 export const REMEMBERED_MILLIS = 10 * 60_000;
 const MAX_REMEMBERED = 64;
 

@@ -24,8 +24,9 @@ import { keptFrame, type Link, type LinkHandlers } from './transport/transport.t
 export const SWEEP_MILLIS = 500;
 const PING_AFTER_SWEEPS = 2;
 /**
- * A dialler that receives messages all the time never pings, so the acceptor must ping too. The acceptor waits longer,
- * so that on an idle link only the dialler pings.
+ * Each side pings only when it has received no message for a while. If messages flow only towards the dialler, the
+ * dialler never pings, so the acceptor must ping too. The acceptor waits longer, so that on an idle link only the
+ * dialler pings.
  */
 const ACCEPTOR_PINGS_AFTER_SWEEPS = 4;
 const FRESH_SWEEPS = 2;
@@ -33,7 +34,7 @@ const FRESH_SWEEPS = 2;
 const TCP_STATISTICS_SWEEPS = 120;
 const DIALLER_GIVES_UP_SWEEPS = 8;
 const ACCEPTOR_GIVES_UP_SWEEPS = 16;
-/** Interval in milliseconds at which a large message that is still arriving counts as a heartbeat of the leader. */
+/** While a large message from the leader is still arriving, a heartbeat is simulated at this interval (`partial`). */
 const REPEAT_MILLIS = 60;
 
 export interface PeerLinkOptions {
@@ -70,14 +71,14 @@ export class PeerLink implements LinkHandlers {
   readonly line: TcpStatistics;
   readonly #options: PeerLinkOptions;
   readonly #allowed: ReadonlySet<Message['kind']>;
-  /** Number of half-second checks since the peer's last complete message arrived. */
+  /** Number of sweeps since the peer's last complete message arrived. */
   #quietSweeps = 0;
-  /** Number of half-second checks since any data arrived from the peer. */
+  /** Number of sweeps since any data arrived from the peer. */
   #silentSweeps = 0;
   #received = 0;
-  /** The last append from this peer, which `partial` repeats as a heartbeat. The memory of its batches is invalid. */
+  /** The last append from this peer, which `partial` repeats as a heartbeat. Its batches may have been overwritten. */
   #lastAppend: Append | null = null;
-  /** Start of the current 60 ms interval. While a large message arrives, each such interval counts as a heartbeat. */
+  /** When the current interval of REPEAT_MILLIS began; 0 unless a large message is arriving. */
   #partsSince = 0;
   #sweeps = 0;
   #ended = false;
@@ -121,8 +122,9 @@ export class PeerLink implements LinkHandlers {
   }
 
   /**
-   * Called when part of a large message has arrived. The leader's heartbeats wait behind that message, so the follower
-   * could time out and suspect the leader. To prevent that, this repeats the leader's last append, without its batches.
+   * Called when part of a large message has arrived. The leader's heartbeats are queued behind that message, so the
+   * follower could time out and take the leader for dead. To prevent that, this method delivers the leader's last
+   * append again, without its batches.
    */
   partial(): void {
     if (this.#ended) return;
@@ -152,7 +154,7 @@ export class PeerLink implements LinkHandlers {
     return this.#sweeps < FRESH_SWEEPS;
   }
 
-  /** Closes the link and reports its end at once, without waiting for the peer's close frame. */
+  /** Closes the link and reports its end immediately, without waiting for the peer's close frame. */
   close(code: number, reason: string): void {
     this.link.close(code, reason);
     this.#end(code, reason);
@@ -166,9 +168,9 @@ export class PeerLink implements LinkHandlers {
     this.#silentSweeps = received === this.#received ? this.#silentSweeps + 1 : 0;
     this.#received = received;
     const dialled = this.wanted !== null;
-    // A scribe's fast path handles appends inside the addon, so `message` does not see them. On such a link any
-    // incoming bytes count as a message. Otherwise we would ping a busy leader, and its pong would interrupt the fast
-    // path.
+    // A scribe's fast path handles appends inside the addon, so `message` does not see them, and a busy leader would
+    // seem quiet. We would ping that leader, and its pong would interrupt the fast path. So on such a link, any
+    // incoming bytes count as a message.
     const mayUseFastPath = !dialled && this.link.native != null;
     this.#quietSweeps = mayUseFastPath && this.#silentSweeps === 0 ? 0 : this.#quietSweeps + 1;
     if (this.#quietSweeps >= (dialled ? PING_AFTER_SWEEPS : ACCEPTOR_PINGS_AFTER_SWEEPS)) this.link.send(PING);

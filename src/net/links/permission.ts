@@ -12,8 +12,8 @@ import type { LinkIdentity } from '../../wire/handshake.ts';
 import type { CertifiedName, CertifiedRole } from '../tls/certified-name.ts';
 
 /**
- * The worker id with which a log reader greets a scribe. A log reader is a client that reads entries with the servers'
- * own `read` message. It may send no other message, and takes no part in elections or replication.
+ * The worker id that a log reader gives in its handshake with a scribe. A log reader is a client that reads entries
+ * with the `read` message, as servers do. It may send no other message, and takes no part in elections or replication.
  */
 export const LOG_READER = 'log-reader';
 
@@ -116,7 +116,7 @@ export function whyForbidden(certified: CertifiedName | null, call: ClientReques
 export const isOutsider = (certified: CertifiedName | null, members: readonly ScribeMember[]): boolean =>
   certified?.role === 'scribe' && members.length > 0 && !members.some(({ scribeId }) => scribeId === certified.id);
 
-/** Checks who has connected. Throws FORBIDDEN if the certificate does not allow what the handshake claims. */
+/** Checks the handshake of an incoming link. Throws FORBIDDEN if the certificate does not allow what it claims. */
 export function checkCaller(
   certified: CertifiedName | null,
   caller: LinkIdentity,
@@ -127,7 +127,7 @@ export function checkCaller(
   if (caller.role === 'client') return;
   if (caller.role !== 'worker' || caller.id !== LOG_READER) checkServer(certified, caller, members);
   else if (!USERS.includes(certified.role))
-    throw forbidden(`the certificate of ${certified.role} ${certified.id} is not for a reader of the log`);
+    throw forbidden(`the certificate of ${certified.role} ${certified.id} does not allow reading the log`);
 }
 
 /** Checks the handshake of a server. Throws FORBIDDEN if its certificate is not for the role and id that it claims. */

@@ -1,6 +1,7 @@
 /**
- * Reports how many packets a TCP connection has lost recently. The kernel counts from the start of the connection, so
- * in its totals a month of history would hide what happens today.
+ * Reports how many packets a TCP connection has lost recently, for a server's status. The kernel's counters cover the
+ * whole life of the connection, so a month of good history would hide today's losses. This file therefore reports only
+ * how much the counters have grown recently.
  */
 import type { TcpCounts } from '../socket-handle.ts';
 
@@ -10,7 +11,7 @@ export interface TcpStatus {
   readonly roundTripMicros: number;
   /** The number of packets sent and received. */
   readonly packets: number;
-  /** How many of `packets` were lost or late. */
+  /** How many of `packets` had to be sent again or arrived out of order. */
   readonly lostPackets: number;
 }
 

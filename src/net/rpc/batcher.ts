@@ -1,7 +1,7 @@
 /**
  * Batching on the caller's side: items that are submitted in one tick of the event loop, with equal options, are sent
- * together. This is the only code that decides when a caller's batch ends, whether the items are an application's
- * operations, commands or reads (decision 0058). No timer is involved, so batching adds no waiting time.
+ * together. Callers use it for an application's operations, for commands and for reads, so that only this file decides
+ * when a batch ends (decision 0058). No timer is involved, so batching adds no waiting time.
  */
 import { systemClock } from '../../base/clock.ts';
 import { assert } from '../../core/assert.ts';
@@ -9,7 +9,7 @@ import type { ProposeOptions } from './call-options.ts';
 
 /** How a `Batcher` creates and sends batches, and how large they may be. */
 export interface BatcherOptions<Batch> {
-  /** Returns the most bytes in a batch. A larger item gets a batch of its own. */
+  /** Returns the maximum size of a batch in bytes. A larger item gets a batch of its own. */
   maxBytes(): number;
   /**
    * The most items in a batch.
@@ -18,7 +18,7 @@ export interface BatcherOptions<Batch> {
   readonly maxItems?: number;
   /** Returns an empty batch. `expectedBytes` is an estimate of its final size, based on the previous batch. */
   create(expectedBytes: number): Batch;
-  /** Gets each batch once, in order, with the options that its items share. It must not throw. */
+  /** Sends a batch, with the options that its items share. Called once for each batch, in order. Must not throw. */
   send(batch: Batch, options: ProposeOptions): void;
 }
 

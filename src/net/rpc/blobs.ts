@@ -22,10 +22,11 @@ import { ask, askAny, askQuorum, type Callee, failure, isFast } from './peers.ts
 export type BlobHolder = Callee<BlobCall>;
 export type BlobSource = Callee<Extract<BlobCall, { kind: 'readBlob' }>>;
 
-/** The most pieces of one upload that a scribe writes at once. More would delay the log's writes to the same disk. */
+/** The most pieces of one upload in flight to one scribe. More would delay the log's writes to the same disk. */
 const PIECES_TO_WRITE = 2;
 /**
- * An upload to a scribe fails if this many pieces wait for that scribe, in all uploads together. This bounds memory.
+ * An upload to a scribe fails once this many pieces, counting all uploads, are waiting for that scribe. This bounds the
+ * memory that a slow scribe can tie up.
  */
 const MAX_PIECES_BEHIND = 32;
 /** For each scribe, the number of pieces of all uploads that it has not acknowledged yet. */
@@ -41,7 +42,7 @@ class Upload {
   /** The number of calls that the scribe has not answered yet, including calls that wait to be sent. */
   behind = 0;
   readonly #changed: () => void;
-  /** The completions of the newest calls. A call is sent when the call `PIECES_TO_WRITE` places earlier has ended. */
+  /** The promises of the last `PIECES_TO_WRITE` calls. The next call is sent when the oldest of them has ended. */
   readonly #last: Promise<void>[] = [];
 
   constructor(link: BlobHolder, changed: () => void) {
@@ -82,10 +83,10 @@ class Upload {
 }
 
 /**
- * Writes a blob from its encoded pieces, at the pace of the fastest `quorum` scribes. Slower scribes fetch the blob
- * later from the other scribes. For a snapshot or a bundle, `describe` is called after the last piece and returns the
- * descriptor. Resolves with the scribes that have stored the blob durably. If they are fewer than `quorum`, rejects
- * with the errors of the others.
+ * Writes a blob from its encoded pieces, at the pace of the fastest `quorum` scribes. A scribe that falls too far
+ * behind fetches the blob later from the other scribes. For a snapshot or a bundle, `describe` is called after the last
+ * piece and returns the blob's metadata. Resolves with the scribes that have stored the blob durably. If fewer than
+ * `quorum` have, rejects with the errors of the scribes that failed.
  */
 export async function writeBlob(
   links: readonly BlobHolder[],
@@ -101,7 +102,7 @@ export async function writeBlob(
   // Nothing refers to a blob until a quorum has it. So the outcome is `not-executed`, even if some scribes keep a copy.
   const tooFew = (): Error =>
     failure(
-      `it takes ${quorum} of ${all.length} scribes to store a blob`,
+      `${quorum} of ${all.length} scribes are needed to store a blob`,
       all.filter(({ error }) => error !== null),
       'not-executed',
     );
@@ -140,7 +141,7 @@ export const isCorrupt = (error: unknown): boolean => isScriptoriumError(error) 
  * split in halves recursively, so that each block can come from a copy in which it is intact.
  *
  * Rejects with RANGE_GONE if no scribe has the blob, with CORRUPT if a block is damaged in every copy, or with a
- * scribe's error. If `onLost` is given, a block that is damaged in every copy does not reject. Instead `onLost` is
+ * scribe's error. If `onLost` is given, a block that is damaged in every copy causes no rejection. Instead, `onLost` is
  * called, and the block is returned as zeros with a checksum that does not match.
  */
 export async function readPiece(
@@ -176,11 +177,13 @@ export async function readPiece(
 }
 
 /**
- * How much `readBlob` reads ahead. With more, replies on a slow link would be so late that a second scribe is asked.
+ * How much `readBlob` reads ahead. More would queue up on a slow link, and delay the replies so much that `askAny`
+ * would repeat the requests to a second scribe.
  */
 const AHEAD_BYTES = 2 * 1024 * 1024;
 /**
- * While all scribes are fast, the read-ahead is this many times larger, so that each wake-up handles several pieces.
+ * While all scribes answer quickly, the read-ahead is this many times larger. Requests then go out in bursts, so that a
+ * process handles several pieces each time it wakes up.
  */
 const BURST = 3;
 

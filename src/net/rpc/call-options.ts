@@ -4,18 +4,22 @@
 export interface CallOptions {
   /**
    * Milliseconds to wait for the answer: 1 to 600000. After that, the call rejects with DEADLINE_EXCEEDED, or with
-   * DEADLINE_BEFORE_SEND if nothing was sent. 0 rejects at once.
+   * DEADLINE_BEFORE_SEND if nothing was sent. With the value 0, the call rejects immediately.
    * @defaultValue 5000 ms
    */
   readonly deadlineMillis?: number;
-  /** Signal to stop waiting. A command that was already sent may still take effect (ABORTED, outcome `unknown`). */
+  /**
+   * Abort this signal to stop waiting. If a command was already sent, it may still take effect, and the call rejects
+   * with ABORTED and the outcome `unknown`.
+   */
   readonly signal?: AbortSignal;
 }
 
 /** Options of a call that appends commands. */
 export interface ProposeOptions extends CallOptions {
   /**
-   * Append the command even if the leader refuses others with MEMORY_FULL. For commands that remove data.
+   * Append the command even if the leader refuses other commands with MEMORY_FULL. Use this option for commands that
+   * remove data.
    * @defaultValue false
    */
   readonly evenIfFull?: boolean;

@@ -36,10 +36,10 @@ import type { Access } from '../security.ts';
 
 /** Maximum bytes of requests that wait to be sent to one worker. Further requests are refused with OVERLOADED. */
 const MAX_QUEUED_BYTES = 64 * 1024 * 1024;
-/** Number of queued bytes at which the transport closes the link. The client refuses requests before this happens. */
+/** The transport closes the link at this many queued bytes. MAX_QUEUED_BYTES is lower, so that this never happens. */
 const MAX_OUTBOX_BYTES = MAX_QUEUED_BYTES + MAX_FRAME_BYTES;
 
-/** The time limit for one attempt to connect. It can be generous, because other addresses are tried meanwhile. */
+/** The time limit for one attempt to connect. It can be generous, because other addresses are tried in parallel. */
 export const DIAL_MILLIS = 10_000;
 
 /**
@@ -65,7 +65,7 @@ export interface ConnectionOptions extends Pick<Access, 'clusterId' | 'keepTo'> 
   /** True to reach the worker at `address`, even if a scribe shares its port. */
   readonly wantsWorker?: boolean;
   readonly identity: LinkIdentity;
-  /** Milliseconds of silence until a worker that owes an answer counts as lost. Default 400, plus 3 round trips. */
+  /** How long a worker with unanswered requests may be silent, in ms. Default 400. Three round trips are added. */
   readonly responseTimeoutMillis?: number;
   /** Called with the addresses of other workers whenever they change. If absent, the addresses are not requested. */
   readonly onWorkers?: (addresses: readonly string[]) => void;
@@ -79,9 +79,9 @@ interface Waiting {
 export class Connection {
   readonly address: string;
   readonly roundTripMillis: number;
-  /** True if the worker has another address than the one that was dialled, as behind a load balancer. */
+  /** True if the worker's own address differs from the one that was dialled, for example behind a load balancer. */
   readonly isIndirect: boolean;
-  /** True if the server is a worker on a shared port. */
+  /** True if the server is a worker that shares its port with a scribe. */
   readonly sharesPort: boolean;
   /** The newest protocol that both sides speak. */
   readonly protocol: number;
@@ -150,12 +150,13 @@ export class Connection {
             },
             closed: (code, reason) => {
               const isFull = code === CLOSE_TRY_LATER && reason !== '';
-              // A server periodically closes the links of scribes that are not members, even during the handshake.
+              // A server periodically closes the links of scribes that are not members, with the reason FORBIDDEN. That
+              // can happen even during the handshake.
               const otherwise = code === CLOSE_POLICY && reason.startsWith('FORBIDDEN') ? 'FORBIDDEN' : 'UNREACHABLE';
               reject(
                 failure(
                   isFull ? 'OVERLOADED' : otherwise,
-                  `the link closed (${code} ${reason}) before the handshake was over`,
+                  `the link closed (${code} ${reason}) before the handshake was complete`,
                 ),
               );
               if (connection !== null) connection.#fail(`the link to ${options.address} closed (${code} ${reason})`);
@@ -181,13 +182,13 @@ export class Connection {
     const tooNew = this.#whyTooNew(frames[0]!);
     if (tooNew !== null) return Promise.reject(new ScriptoriumError(tooNew.code, `${this.address}: ${tooNew.message}`));
     if (this.#link.outboxBytes + sizeOf(frames) > MAX_QUEUED_BYTES) {
-      const queued = `${this.#link.outboxBytes} bytes are queued to ${this.address}, the bound is ${MAX_QUEUED_BYTES}`;
+      const queued = `${this.#link.outboxBytes} bytes are queued for ${this.address}; the limit is ${MAX_QUEUED_BYTES}`;
       return Promise.reject(new ScriptoriumError('OVERLOADED', queued));
     }
     return new Promise((resolve, reject) => {
       this.#waiting.set(request, { resolve, reject });
       this.#sweepLater();
-      // If the link is closing, the last frame was not queued, so the request may be retried.
+      // `send` returns false if the link is closing. The server then never gets the last frame, so a retry is safe.
       if (!frames.every((frame) => this.#link.send(frame)) && this.#waiting.delete(request)) {
         reject(new ScriptoriumError('UNREACHABLE', `the link to ${this.address} is closing`));
       }
@@ -195,7 +196,8 @@ export class Connection {
   }
 
   /**
-   * Sends a request, and rejects if the reply reports a failure. Without a reply in `timeoutMillis`, closes the link.
+   * Sends a request, and rejects if the reply reports a failure. Closes the link if no reply arrives within
+   * `timeoutMillis`.
    */
   async call(call: ClientCall, timeoutMillis?: number): Promise<Answer> {
     const replied = this.request((request) => encodeRequest(Object.assign({}, call, { request })));
@@ -256,7 +258,7 @@ export class Connection {
   /** Ends the link at once. Unlike `close`, this also stops the transfer of replies that are already on their way. */
   abort(): void {
     this.#link.abort();
-    this.#fail(`the link to ${this.address} was given up`);
+    this.#fail(`the link to ${this.address} was aborted`);
   }
 
   /** Returns an error if the server's protocol version is too old for the request in `frame`; otherwise null. */
@@ -287,7 +289,7 @@ export class Connection {
     if (this.#closeWhenIdle && this.#waiting.size === 0) this.close();
   }
 
-  /** Checks for silence while requests are unanswered: pings the server, or gives the link up. */
+  /** Checks for silence while requests are unanswered. Pings the server, or closes the link if the silence lasts. */
   #sweep(): void {
     this.#cancelSweep = null;
     if (this.#waiting.size === 0) return;
@@ -296,7 +298,7 @@ export class Connection {
     this.#received = received;
     if (this.#silentSweeps >= this.#givesUpSweeps) {
       this.#link.close(CLOSE_POLICY, 'silent');
-      this.#fail(`${this.address} is silent`);
+      this.#fail(`${this.address} has stopped responding`);
       return;
     }
     if (this.#link.outboxBytes === 0) this.#link.send(PING); // the replies to queued requests make a ping unnecessary
@@ -312,7 +314,7 @@ export class Connection {
   #fail(why: string): void {
     if (this.#closed !== null) return;
     this.#cancelSweep?.();
-    this.#closed = new ScriptoriumError('CONNECTION_LOST', `${why}; what was sent may still take effect`);
+    this.#closed = new ScriptoriumError('CONNECTION_LOST', `${why}; requests that were sent may still take effect`);
     for (const { reject } of this.#waiting.values()) reject(this.#closed);
     this.#waiting.clear();
     for (const { reject } of this.#listening) reject(this.#closed);

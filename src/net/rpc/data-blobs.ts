@@ -1,7 +1,7 @@
 /**
- * The calling side of data blobs (wire/data-blob.ts). `DataBlobStore` writes them to a quorum of scribes and reads them
- * from any scribe, over links that stay open. The functions after it list the data blobs that scribes hold, so that a
- * change of membership does not remove the last copies.
+ * Calls to the scribes about data blobs (wire/data-blob.ts). `DataBlobStore` writes data blobs to a quorum of scribes
+ * and reads them from any scribe, over links that stay open. The second half of the file finds out which scribes have
+ * which data blobs, so that a membership change does not remove the last copies.
  */
 
 import { idleClock, pause, systemClock } from '../../base/clock.ts';
@@ -29,14 +29,14 @@ import { ReadTokenIssuer, ReadWindow, redeem } from './read-tokens.ts';
 export interface DataBlobStore {
   /**
    * Writes a data blob of 1 to MAX_DATA_BLOB_BYTES bytes, padded with zeros to whole blocks. Resolves when a quorum has
-   * fsynced it. Rejects with the errors of the scribes, such as NO_SPACE or UNREACHABLE. Some scribes may keep the data
-   * blob even then, so its id must not be reused for other bytes.
+   * fsynced it. Rejects with the errors of the scribes, such as NO_SPACE or UNREACHABLE. Even after a rejection, some
+   * scribes may have the data blob, so its id must not be reused for other bytes.
    */
   write(id: number, bytes: readonly Uint8Array[]): Promise<void>;
   /**
    * Like `write`, but does not send the bytes. It appends a plan to the log instead, which tells each scribe how to
-   * copy the bytes from its own log and data blobs. Only the leader can do this. `plans` are outputs of `DataBlobPlan`,
-   * which are concatenated, and have at most MAX_PLAN_BYTES in total.
+   * copy the bytes from its own log and data blobs. Only the leader can do this. `plans` are outputs of `DataBlobPlan`.
+   * They are concatenated into one plan, which must not exceed MAX_PLAN_BYTES.
    *
    * Also rejects with RANGE_GONE, BEYOND_TAIL or CORRUPT if too many scribes lack the plan's sources, for example
    * because they have dropped that part of the log. So keep the bytes until this resolves, and on failure `write` them
@@ -53,16 +53,17 @@ export interface DataBlobStore {
   /**
    * Returns a read token with which `Client.readRanges` gets these ranges directly from a scribe. The token is valid
    * for 15 to 60 s. The client receives every whole block of BLOB_BLOCK_BYTES that the ranges touch. Returns null if no
-   * scribe accepts read tokens now. Rejects with TOO_LARGE if a range is empty, or the ranges do not touch 1 to 768
-   * blocks.
+   * scribe accepts read tokens now. Rejects with TOO_LARGE if `ranges` is empty, has an empty range, or touches more
+   * than 768 blocks.
    */
   readTokenFor(ranges: readonly DataBlobRange[]): Promise<Uint8Array | null>;
   /**
    * Sends the scribes the catalog of data blobs that are needed as of the committed log index `index`. The scribes
    * delete the data blobs with id <= `through` that are neither `live` nor `open`, and fetch the `live` ones that they
-   * lack. Resolves when a quorum has the catalog; the other scribes get it from that quorum. A service's store rejects
-   * with BAD_OPTION if the catalog is malformed, or would delete a data blob to which out-of-line values are still
-   * added.
+   * do not have. Resolves when a quorum has the catalog; the other scribes get it from that quorum.
+   *
+   * The `DataBlobStore` that a worker gives to a service checks the catalog first. It rejects with BAD_OPTION if the
+   * catalog is malformed, or would delete a data blob that is still receiving out-of-line values.
    */
   retain(catalog: DataBlobCatalog): Promise<void>;
   /** Closes its connections to the scribes. */
@@ -81,13 +82,13 @@ export const openDataBlobStore = (access: Access, members: DataBlobMembers, logP
 
 /** Error codes with which a scribe says that it lacks the sources of a plan. It could still accept a plain `write`. */
 const NO_SOURCE: readonly string[] = ['RANGE_GONE', 'BEYOND_TAIL', 'CORRUPT'];
-/** How long `assembleOn` waits for the remaining scribes once a plain `write` could succeed. Their disks may hang. */
+/** How long `assembleOn` waits for the last scribes after a quorum has answered. Their disks might hang forever. */
 const OTHERS_MILLIS = 2000;
 
 /**
- * Waits for the scribes to build a data blob from its plan. Resolves as `askQuorum` does, but at the latest
- * `OTHERS_MILLIS` after a quorum has either succeeded or reported missing sources. The caller can then fall back to
- * `write`.
+ * Waits for the scribes to build a data blob from its plan. Resolves as `askQuorum` does, but may give up earlier. Once
+ * a quorum of scribes have each either succeeded or reported missing sources, a plain `write` could succeed. From then
+ * on it waits at most `OTHERS_MILLIS`, so that the caller can fall back to `write`.
  */
 function assembleOn(scribes: readonly Peer[], quorum: number, call: BlobCall): Promise<Gathered<Peer>> {
   const answers: Peer[] = [];
@@ -116,7 +117,10 @@ function assembleOn(scribes: readonly Peer[], quorum: number, call: BlobCall): P
   });
 }
 
-/** Reads of at most `each` blocks that start in the same tick share one request, of at most `all` blocks. */
+/**
+ * Small reads that start in the same tick share one request. `each` is the largest size of such a read, and `all` is
+ * the largest size of the shared request, both in blocks.
+ */
 const GATHERED_BLOCKS = { each: 32, all: 256 };
 
 interface GatheredRead {
@@ -151,7 +155,7 @@ class ScribeDataBlobs implements DataBlobStore {
   async write(id: number, bytes: readonly Uint8Array[]): Promise<void> {
     const size = sizeOf(bytes);
     if (size === 0 || size > MAX_DATA_BLOB_BYTES)
-      throw new ScriptoriumError('TOO_LARGE', `a data blob of ${size} bytes; it must have 1 to ${MAX_DATA_BLOB_BYTES}`);
+      throw new ScriptoriumError('TOO_LARGE', `a data blob must have 1 to ${MAX_DATA_BLOB_BYTES} bytes, not ${size}`);
     const { scribes, quorum } = this.#current(this.#writes);
     this.#checkQuorum({
       answers: await writeBlob(scribes, quorum, { kind: 'dataBlob', id, size }, encodePieces(bytes)),
@@ -162,7 +166,7 @@ class ScribeDataBlobs implements DataBlobStore {
   async assemble(id: number, plans: readonly Uint8Array[]): Promise<void> {
     const bytes = sizeOf(plans);
     if (bytes > MAX_PLAN_BYTES)
-      throw new ScriptoriumError('TOO_LARGE', `a plan of ${bytes} bytes; the limit is ${MAX_PLAN_BYTES}`);
+      throw new ScriptoriumError('TOO_LARGE', `a data blob's plan has ${bytes} bytes; the limit is ${MAX_PLAN_BYTES}`);
     const plan = Buffer.concat(plans);
     walkPlan(plan);
     const call = { kind: 'awaitDataBlob', dataBlob: id, plan: await this.#logPlan(id, plan) } as const;
@@ -170,7 +174,7 @@ class ScribeDataBlobs implements DataBlobStore {
     this.#checkQuorum(await assembleOn(scribes, quorum, call));
   }
 
-  /** Throws unless a quorum of the current members has the data blob. Scribes that have left meanwhile do not count. */
+  /** Throws unless a quorum of the current members has the data blob. Scribes removed during the write do not count. */
   #checkQuorum({ answers, failed }: Gathered<BlobHolder>): void {
     const now = this.#current(this.#writes);
     if (now.scribes.filter((scribe) => answers.includes(scribe)).length < now.quorum)
@@ -214,8 +218,8 @@ class ScribeDataBlobs implements DataBlobStore {
   }
 
   /**
-   * Reads a small range in one request with other ranges. Resolves with undefined if there are no others or the shared
-   * request fails. The caller then reads the range by itself, and so gets the error that belongs to this range.
+   * Reads a small range in one request with other ranges. Resolves with undefined if there are no other ranges, or if
+   * the shared request fails. `read` then requests the range alone, so that any error is about this range only.
    */
   #gather(range: DataBlobRange, blocks: number): Promise<Uint8Array | undefined> {
     return new Promise((resolve) => this.#gathered.batchFor(blocks * BLOB_BLOCK_BYTES, {}).push({ range, resolve }));
@@ -248,8 +252,8 @@ class ScribeDataBlobs implements DataBlobStore {
 }
 
 /**
- * Asks the scribes to keep the out-of-line values up to the committed entry `through` even after they drop that part of
- * their log. Resolves when a quorum has done so. Rejects with the scribes' errors.
+ * Asks the scribes to keep the out-of-line values up to the committed entry `through`, even after they drop that part
+ * of their log. Resolves when a quorum has confirmed this. Rejects with the scribes' errors.
  */
 export async function keepOutOfLineValues(
   scribes: readonly BlobHolder[],
@@ -291,7 +295,8 @@ export interface FoundDataBlob {
 }
 
 /**
- * Lists the scribes' data blobs. Once `enough` have answered, or too many have failed, it waits only briefly for more.
+ * Lists the scribes' data blobs. Once `enough` scribes have answered, or so many have failed that `enough` cannot be
+ * reached, it waits only briefly for further answers.
  */
 export const listDataBlobs = (holders: readonly BlobHolder[], enough: number): Promise<Gathered<DataBlobList>> =>
   askQuorum(holders, enough, async (holder) => ({
@@ -308,7 +313,7 @@ export const listDataBlobsOfAll = async (holders: readonly BlobHolder[]): Promis
 
 /**
  * Returns the ids of the live data blobs of which no answering scribe has an intact copy. Rejects with CHANGE_REFUSED
- * if `quorum` scribes do not answer, because they may be the only scribes that know which data blobs are live.
+ * if `quorum` or more scribes fail to answer, because only those scribes might have the newest catalog.
  */
 export const dataBlobsOnNoScribe = (
   access: Access,
@@ -320,14 +325,14 @@ export const dataBlobsOnNoScribe = (
     if (links.length - answers.length >= quorum)
       throw new ScriptoriumError(
         'CHANGE_REFUSED',
-        'too few scribes have reported which data blobs they have; bring them back, and ask again',
+        'too few scribes have reported which data blobs they have; bring the others back, and try again',
       );
     return findDataBlobs(wholeIn({ answers }), newestCatalog(answers)).lost;
   });
 
 /**
- * Returns the ids of the data blobs of which only `scribe` has a complete, intact copy. This waits for `scribe` until
- * its link fails. A slow scribe among `others` counts as having no copies.
+ * Returns the ids of the data blobs of which only `scribe` has a complete, intact copy. It waits for the answer of
+ * `scribe` for as long as the link to it works. A slow scribe among `others` counts as having no copies.
  */
 export const dataBlobsOnlyOn = (
   access: Access,
@@ -376,9 +381,11 @@ export function findDataBlobs(
 
 /**
  * Waits until the scribe `leaving` can be removed without endangering data blobs. Each live data blob must be on a
- * quorum of the scribes that stay, or on all of them that answer. Cold data blobs (ids up to `coldThrough`) are exempt,
- * because the archive has them. Rejects with CHANGE_REFUSED if copies are still missing after a few seconds. This waits
- * for the leaving scribe until its link fails, because that scribe may have the only copy.
+ * quorum of the scribes that stay. If fewer than a quorum answer, it must be on every scribe that answers. Cold data
+ * blobs (ids up to `coldThrough`) are exempt, because the archive has them.
+ *
+ * Rejects with CHANGE_REFUSED if copies are still missing after a few seconds. The leaving scribe may have the only
+ * copy of a data blob, so this function waits for its answer for as long as the link to it works.
  */
 export function awaitReplicated(
   access: Access,
@@ -405,8 +412,8 @@ export function awaitReplicated(
       if (systemClock.now() >= end)
         throw new ScriptoriumError(
           'CHANGE_REFUSED',
-          `without ${leaving}, too few scribes would have ${short.length} data blobs; ` +
-            'try again when `status` shows none missing',
+          `without ${leaving}, ${short.length} data blobs would have too few copies; ` +
+            'try again when `scriptorium status` shows no missing data blobs',
         );
       await pause(POLL_MILLIS);
     }

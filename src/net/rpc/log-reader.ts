@@ -3,8 +3,8 @@
  *
  * `readScribeLog` reads one scribe's log. `readClusterLog` reads the committed log, and moves to another scribe when
  * one fails or lags. Each request names the index and term of the last entry that was read, and the scribe checks both
- * (R6). So the result has no gaps or repeats, even if it comes from several scribes. Up to a limit, a scribe does not
- * drop the entries that a connected reader still needs.
+ * (R6). So the result has no gaps or repeats, even if it comes from several scribes. A scribe keeps the entries that a
+ * connected reader still needs, unless the reader falls too far behind.
  */
 
 import { pause, setStallAwareTimeout, systemClock } from '../../base/clock.ts';
@@ -28,22 +28,24 @@ const WAIT_MILLIS = { min: 5, max: 100 };
 /** The reader abandons a scribe that takes this long to deliver entries that another scribe has. */
 const STALL_MILLIS = 1000;
 const RETRY_MILLIS = 100;
-/** A read fails after this long without progress, unless it follows the log for ever. */
+/** A read fails after this long without progress, unless its `until` is Infinity. */
 const GIVE_UP_MILLIS = 15_000;
 /**
- * How long to wait for silent scribes when all others have dropped the next entry. A silent scribe may still have it.
+ * If all scribes that answer have dropped the next entry, a silent scribe may still have it. The reader waits this long
+ * for the silent scribes.
  */
 const GONE_MILLIS = 2000;
-/** The bytes to request at once. Large requests are faster on a busy scribe, where each request waits for its turn. */
+/** The size of one request. Large requests are faster on a busy scribe, where each request waits for its turn. */
 const READ_BYTES = 4 * 1024 * 1024;
-/** The bytes that a throttled reader requests at once if the round trip is short. */
+/** The size of one request of a throttled reader (see `isThrottled`) if the round trip is short. */
 const THROTTLED_READ_BYTES = 128 * 1024;
 /**
- * A throttled request grows by `THROTTLED_READ_BYTES` per this much round-trip time, so distance costs no throughput.
+ * A throttled request asks for THROTTLED_READ_BYTES * floor(round-trip time / THROTTLED_MILLIS), so that a distant
+ * scribe gives about the same throughput as a near one.
  */
 const THROTTLED_MILLIS = 2;
 const LINK_MILLIS = 4000;
-/** Milliseconds to wait for the answer of a connected scribe. A dead connection is detected much earlier. */
+/** Milliseconds to wait for a connected scribe's answer. It can be long, as a dead connection is detected sooner. */
 const ANSWER_MILLIS = 60_000;
 
 export interface LogReaderOptions extends Access {
@@ -54,8 +56,8 @@ export interface LogReaderOptions extends Access {
   /** Called before each request. If it returns true, the request is small, so that it does not keep a server busy. */
   readonly isThrottled?: () => boolean;
   /**
-   * Whether batches with an out-of-line value or a plan must include that content. If false, they may come as stubs.
-   * The default is true for `readScribeLog`, and false for `readClusterLog`.
+   * Whether bulk batches must include their content, which is part of an out-of-line value or a plan. If false, they
+   * may arrive as stubs. The default is true for `readScribeLog`, and false for `readClusterLog`.
    */
   readonly withBulk?: boolean;
 }
@@ -90,16 +92,17 @@ export async function* readScribeLog(options: LogReaderOptions): AsyncGenerator<
 function refusal(outcome: 'gone' | 'unknown' | 'conflict', address: string, index: number): ScriptoriumError {
   const scribe = `the scribe at ${address}`;
   if (outcome === 'gone')
-    return new ScriptoriumError('RANGE_GONE', `${scribe} has dropped what follows entry ${index}`);
+    return new ScriptoriumError('RANGE_GONE', `${scribe} has dropped the entries after entry ${index}`);
   if (outcome === 'unknown')
-    return new ScriptoriumError('CORRUPT', `${scribe} cannot read what follows entry ${index}`);
+    return new ScriptoriumError('CORRUPT', `${scribe} cannot read the entries after entry ${index}`);
   return new ScriptoriumError('BEYOND_TAIL', `${scribe} does not hold entry ${index}`);
 }
 
 export interface ReadingEnd {
   /**
-   * Read through the batch that contains this index, waiting for it to be committed. With Infinity, follow the log for
-   * ever, and wait for scribes however long they take. By default, read what the scribes know to be committed now.
+   * Reading ends after the batch that contains this index, and waits for that batch to be committed. With Infinity, the
+   * reader follows the log forever, and never gives up on silent scribes. By default, reading ends at the highest index
+   * that the scribes know to be committed when it starts.
    */
   readonly until?: Index;
   /** Ends the reading, without an error. */
@@ -136,8 +139,8 @@ const storedThrough = ({ commitIndex, durableIndex }: ScribeStatus): Index => Ma
 
 /**
  * Returns the committed batch that contains the entry `index`, for a caller that does not know the entry's term.
- * Returns null if all scribes that have committed the entry have dropped it or cannot read it. Rejects with
- * UNREACHABLE, or with the reason of `signal`.
+ * Returns null if the batch is unavailable: every scribe that has committed the entry has dropped it or cannot read it.
+ * Rejects with UNREACHABLE, or with the reason of `signal`.
  */
 export async function readBatchAt(
   access: Access,
@@ -169,8 +172,8 @@ export async function readBatchAt(
 }
 
 /**
- * Reads the batches after the index of `guess`. The term of `guess` may be too high. The scribe then refuses with a
- * hint that has the right term, and the read is repeated with that term.
+ * Reads the batches after the index of `guess`. The term of `guess` may be too high. In that case the scribe refuses,
+ * and its reply has a hint with the right term. The read is then repeated with that term.
  */
 async function readAfter(options: LogReaderOptions, guess: EntryId): Promise<ReadReply> {
   const link = await ReadLink.open({ ...options, withBulk: true, isThrottled: () => true });
@@ -190,10 +193,14 @@ class ClusterReader {
   /** The last entry that was handed to the caller. */
   #prev: EntryId;
   /**
-   * When the caller began to wait for the next batch. Infinity while the caller is busy, which is no scribe's fault.
+   * When the caller began to wait for the next batch. Infinity while the caller is processing a batch, so that this
+   * time does not count as a stall of the scribe.
    */
   #waitsSince = systemClock.now();
-  /** The current stall timeout. It doubles when a request is given up, so that a slow network still makes progress. */
+  /**
+   * How long a scribe may stall before the reader abandons it. The time doubles whenever a stalled scribe is abandoned,
+   * so that the reader makes progress even on a slow network.
+   */
   #stallMillis = STALL_MILLIS;
   /** The scribes that the reader has abandoned, each with the reason. The most recently abandoned is last. */
   readonly #left = new Map<string, ScriptoriumError>();
@@ -232,8 +239,8 @@ class ClusterReader {
   }
 
   /**
-   * Returns the scribes that, by their last status, have not dropped the next entry and know it to be committed. Those
-   * with the most committed entries on disk come first, so that a scribe with a slow disk comes last.
+   * Returns the scribes that can deliver the next entry: according to their last status, they have not dropped it, and
+   * know that it is committed. Scribes with more committed entries on disk come first, so a slow disk comes last.
    */
   #holders(): string[] {
     const { index } = this.#prev;
@@ -262,7 +269,7 @@ class ClusterReader {
     const waitedMillis = systemClock.now() - this.#waitsSince;
     const isDropped = answers.some(({ status }) => status.logStart.index > index) && this.#holders().length === 0;
     if (isDropped && (isComplete || waitedMillis > GONE_MILLIS))
-      throw new ScriptoriumError('RANGE_GONE', `the scribes have dropped what follows entry ${index}`);
+      throw new ScriptoriumError('RANGE_GONE', `the scribes have dropped the entries after entry ${index}`);
     if (end === Number.POSITIVE_INFINITY || waitedMillis < GIVE_UP_MILLIS) return;
     throw answers.length === 0 ? this.#scribes.silence : ([...this.#left.values()].at(-1) ?? this.#scribes.silence);
   }
@@ -373,7 +380,7 @@ const throttledBytes = (roundTripMillis: number): number =>
 
 /**
  * A link for reading one scribe's log, one request at a time. Scribes serve their log only in the protocol between
- * servers, so this class uses `Links` and greets as a worker with the reserved id `LOG_READER`.
+ * servers. So this class uses `Links`, and poses in the handshake as a worker with the reserved id `LOG_READER`.
  */
 class ReadLink {
   readonly #links: Links;
@@ -412,7 +419,7 @@ class ReadLink {
     });
   }
 
-  /** Aborting `signal` closes the link, also while it is being opened. */
+  /** Opens a link to the scribe. Aborting `signal` closes the link, even while it is still being opened. */
   static async open(options: LogReaderOptions, signal?: AbortSignal): Promise<ReadLink> {
     const reader = new ReadLink(await selectTransport('ws', options.security), options);
     const up = reader.#next('no link', LINK_MILLIS);

@@ -1,7 +1,7 @@
 /**
  * Stores objects on a quorum of scribes, and reads them back from any scribes that have them. An object is a snapshot
- * or a bundle of code. Its descriptor has its size, its hash and some metadata, and its id is the hash of the
- * descriptor.
+ * or a bundle of code. An object's descriptor holds the object's size, its hash and some metadata. The object's id is
+ * the hash of that descriptor.
  *
  * A function that takes `scribes` (their addresses) opens its own links and closes them again. Aborting `signal` makes
  * the function reject with the signal's reason.
@@ -27,9 +27,9 @@ import { type BlobHolder, type BlobSource, readBlob, writeBlob } from './blobs.t
 import { ask, askAny, askQuorum, failure, type Gathered, Peers, withPeers } from './peers.ts';
 
 /**
- * Returns the addresses of the scribes that store blobs, and how many of them must have a blob. During a change of
- * members, `quorum` is so large that any `quorum` of `scribes` includes a commit quorum of both the old and the new
- * voters.
+ * Returns the addresses of the scribes that store blobs, and the `quorum`: how many of them must have a blob. During a
+ * membership change, `quorum` is raised so that any group of that many scribes includes a commit quorum of the old
+ * voters and a commit quorum of the new voters.
  */
 export function storageOf(configuration: Configuration): { scribes: string[]; quorum: number } {
   const scribes = votersOf(configuration).map(({ address }) => address);
@@ -59,7 +59,7 @@ export function writeObject(
       const { totals } = sums;
       descriptor = { kind, ...totals, meta: typeof meta === 'function' ? meta(totals) : meta };
       if (descriptor.meta.length <= MAX_META_BYTES) return descriptor;
-      throw tooLarge('a description', descriptor.meta.length, MAX_META_BYTES);
+      throw tooLarge("the object's metadata", descriptor.meta.length, MAX_META_BYTES);
     });
     return idOf(descriptor);
   });
@@ -101,7 +101,7 @@ export function loadObject(
   return withPeers(access, scribes, signal, async (links) => {
     const descriptor = await describeObject(links, id);
     const { meta, bytes } = descriptor;
-    if (bytes > maxBytes) throw tooLarge('an object', bytes, maxBytes);
+    if (bytes > maxBytes) throw tooLarge('the object', bytes, maxBytes);
     for (let untried = links.length; ; untried--) {
       const blocks: Uint8Array[] = [];
       try {
@@ -131,7 +131,7 @@ export async function findBundles(
   return [...ids];
 }
 
-/** Yields the bundles with this code hash. If a bundle cannot be read, its error is thrown after all the others. */
+/** Yields the bundles with this code hash. If one cannot be read, yields all the others first, and then throws. */
 export async function* readBundles(
   access: Access,
   scribes: readonly string[],
@@ -151,7 +151,10 @@ export interface Listings extends Gathered<{ readonly address: string; readonly 
   readonly asked: number;
 }
 
-/** Lists the scribes' objects. Once `enough` have answered, or too many have failed, it waits only briefly for more. */
+/**
+ * Lists the objects on each scribe. Once `enough` scribes have answered, or too many have failed, waits only briefly
+ * for the remaining scribes.
+ */
 export async function listObjects(
   holders: readonly BlobHolder[],
   enough = majority(holders.length),
@@ -160,7 +163,8 @@ export async function listObjects(
     const { objects } = await ask(holder, { kind: 'listObjects' }, 'objectList');
     return { address: holder.address, objects };
   };
-  // If the scribes have moved, `holders` has both their old and new addresses, so only half of them can answer.
+  // If the scribes have moved, `holders` may list each of them under its old and its new address. So do not give up
+  // while half of the addresses can still answer.
   const gathered = await askQuorum(holders, enough, list, Math.min(enough, holders.length / 2));
   return { ...gathered, asked: holders.length };
 }
@@ -174,7 +178,7 @@ export function checkAbsence({ answers, failed, asked }: Listings): void {
 }
 
 const tooLarge = (what: string, bytes: number, limit: number): ScriptoriumError =>
-  new ScriptoriumError('TOO_LARGE', `${what} of ${bytes} bytes; the limit is ${limit}`);
+  new ScriptoriumError('TOO_LARGE', `${what} has ${bytes} bytes; the limit is ${limit}`);
 
 /**
  * Fetches an object's descriptor. Rejects with RANGE_GONE if every scribe says that it has no such object, and
@@ -199,13 +203,13 @@ export async function describeObject(holders: readonly BlobHolder[], id: ObjectI
   return descriptor;
 }
 
-/** For each object that has failed its hash check: the position of the only source that the next read will use. */
+/** For each object that has failed its hash check: the index in `sources` of the one source that is read next. */
 const suspects = new Map<ObjectId, number>();
 
 /**
  * Yields the pieces of an object, and checks its hash. Throws as `readPiece` and `checkedPieces` do. Pieces normally
- * come from several sources, so a wrong hash does not show which copy is bad. The following calls for that object
- * therefore read from one source at a time, each in turn.
+ * come from several sources, so a wrong hash does not show which copy is bad. After a wrong hash, each further call for
+ * that object therefore reads from a single source, and a different source each time.
  */
 export async function* piecesOfObject(
   sources: readonly BlobSource[],
@@ -223,7 +227,8 @@ export async function* piecesOfObject(
   } catch (cause) {
     if (alone === undefined && !(cause instanceof WrongHash)) throw cause;
     if (sources.length > 1) suspects.set(id, alone === undefined ? 0 : turn + 1);
-    // Report any error of a single source as a wrong hash. Its RANGE_GONE, say, would not be true of the other sources.
+    // If only one source was read, report any error as a wrong hash. Passing on an error such as RANGE_GONE would
+    // wrongly suggest that no source has the object.
     throw new WrongHash(`a copy of object ${id} on ${sources.map(({ address }) => address).join(' or ')}`);
   }
 }

@@ -1,4 +1,7 @@
-/** Validation rules for options that name servers and clusters, so that a bad value fails at once and not on a link. */
+/**
+ * Validation rules for options that name servers and clusters. With these rules, a bad value fails when the options are
+ * checked, and not later when it is sent to a server.
+ */
 
 import { matching, type Rule, rule } from '../../base/options.ts';
 import { ADDRESS_PATTERN, HEX_128, ID_PATTERN, SERVER_ADDRESS_PATTERN } from '../../wire/fields.ts';
@@ -17,7 +20,8 @@ const addresses = ({ accepts }: Rule): Rule =>
 
 export const ADDRESSES = addresses(ADDRESS);
 /**
- * Like `ADDRESSES`, but also accepts the form `host:port/worker`, in which a status reports a worker on a shared port.
+ * Like `ADDRESSES`, but also accepts `host:port/worker`. A status reports a worker's address in that form if the worker
+ * shares its port with a scribe.
  */
 export const WORKER_ADDRESSES = addresses(matching('host:port', SERVER_ADDRESS_PATTERN));
 

@@ -1,13 +1,15 @@
 /**
- * Makes requests to several servers at once. This is the main file of net/rpc, the calling side of requests and
- * replies.
+ * Sends requests to several servers concurrently. This is the main file of net/rpc, which implements the calling side
+ * of requests and replies.
  *
  * `Connection` (connection.ts) is one link to a server. `Peer` reopens such a link when needed, and `Peers` is a pool
- * of them. There are three ways to ask: `askQuorum` asks all servers and waits for enough answers, `askAny` needs one
- * answer and prefers fast servers, and a poll fetches every server's status. In each, a slow or silent server must not
- * hold up the answers of the others for long.
+ * of `Peer` objects. There are three ways to ask several servers:
+ * - `askQuorum` asks all servers, and waits for enough answers.
+ * - `askAny` needs one answer, and prefers fast servers.
+ * - A poll (`Peers.scribes`, `Peers.workers`) fetches every server's status.
+ * In all three, a slow or silent server must not delay the answers of the other servers for long.
  *
- * blobs.ts, objects.ts, snapshots.ts, data-blobs.ts and read-tokens.ts use these to move stored data. log-reader.ts
+ * blobs.ts, objects.ts, snapshots.ts, data-blobs.ts and read-tokens.ts use this file to move stored data. log-reader.ts
  * reads the log, and status-queries.ts observes a cluster. serve.ts is the server's end of a client's link.
  */
 import { type Clock, setStallAwareTimeout, systemClock } from '../../base/clock.ts';
@@ -34,23 +36,31 @@ import {
 } from './status-queries.ts';
 
 /**
- * The time limit of one call. It detects a stalled disk, which pings do not: the scribe's process still answers them.
+ * The time limit of one call. It detects a scribe whose disk has stalled. Pings cannot detect such a scribe, because it
+ * still answers them.
  */
 const TIMEOUT_MILLIS = 60_000;
 /**
- * How long a server may be silent before its link is given up. It is long, because on a slow link a pong waits behind
- * blob data. Callers wait this long only if they cannot do without that server.
+ * How long a server may be silent before its link is closed. The time is long, because on a slow link the answer to a
+ * ping queues behind blob data. Callers wait this long only if they cannot do without that server.
  */
 const SILENCE_MILLIS = 5000;
-/** How long `askQuorum` waits for the rest once enough scribes have answered, so that they need not catch up later. */
+/**
+ * How long `askQuorum` still waits for the remaining scribes once enough have answered. A scribe that finishes within
+ * this grace period does not have to catch up later.
+ */
 const GRACE_MILLIS = 200;
 /**
- * A scribe that misses `GRACE_MILLIS` is a straggler for `forMillis`, or until it answers. It gets only `graceMillis`.
+ * A scribe that has missed the grace period counts as a straggler for `forMillis`, or until it answers again.
+ * `askQuorum` waits only `graceMillis` for stragglers.
  */
 const STRAGGLER = { graceMillis: 20, forMillis: 10_000 };
-/** How long a scribe's zone is cached. The scribe may have been down, or another scribe may have taken its address. */
+/**
+ * How long a scribe's zone is cached. It is looked up again, because the scribe may have been down at the last look-up,
+ * or another scribe may have taken its address since.
+ */
 const ZONE_MILLIS = 30_000;
-/** A poll opens new links this far apart, so that a leader's writes never wait for several TLS handshakes in a row. */
+/** The interval at which a poll opens new links. Several TLS handshakes in a row would delay a leader's writes. */
 const APART_MILLIS = 50;
 /** A poll waits this long for a status. An answer that comes later is used by the next poll. */
 const LATE_MILLIS = 500;
@@ -64,8 +74,8 @@ export interface Callee<Call = ClientCall> {
   /** Whether the callee is known to be in the caller's zone. */
   isNear?(): boolean;
   /**
-   * Looks up the callee's zone for `isNear`. Resolves when that has succeeded or failed. Null if the caller has no
-   * zone.
+   * Looks up the callee's zone for `isNear`. Resolves when the look-up has succeeded or failed. Returns null if the
+   * caller has no zone.
    */
   locate?(): Promise<void> | null;
 }
@@ -117,7 +127,8 @@ export class Peer implements Callee {
   }
 
   /**
-   * Whether the server is in the caller's zone. Never waits: it starts a look-up, and returns false until that ends.
+   * Whether the server is in the caller's zone. Never waits: the first call starts a look-up, and the result is false
+   * until the look-up has finished.
    */
   isNear(): boolean {
     void this.locate();
@@ -165,7 +176,10 @@ export class Peer implements Callee {
   }
 }
 
-/** A pending request for a status. `ended` resolves with the result. `inTime` resolves then too, or when it is late. */
+/**
+ * A pending request for a status. `ended` resolves with the result. `inTime` resolves when the result arrives or after
+ * LATE_MILLIS, whichever comes first.
+ */
 interface Question {
   readonly ended: Promise<Asked>;
   readonly inTime: Promise<void>;
@@ -184,7 +198,7 @@ interface Polled {
 
 /**
  * A pool of links to servers, by address. Links stay open, because each TLS handshake would delay a leader's writes by
- * some milliseconds. Polls use separate links from calls, so that a status never waits behind a large transfer.
+ * some milliseconds. Polls and calls use separate links, so that a status never waits behind a large transfer.
  */
 export class Peers {
   readonly #access: Access;
@@ -227,14 +241,14 @@ export class Peers {
     return asked.flatMap(({ address, status }) => (status === null || isScribe(status) ? [] : { address, status }));
   }
 
-  /** Returns a watch over the scribes at these addresses, and over the other members that their statuses list. */
+  /** Returns a `StatusWatch` for the scribes at these addresses, and for the other members that their statuses list. */
   watchStatus(addresses: readonly string[]): StatusWatch {
     return new StatusWatch(addresses, async (address) =>
       this.#isClosed ? { address, status: null, refusal: null } : await this.#ask(this.#use(address), 0).ended,
     );
   }
 
-  /** Closes the links to all servers except these, which fails their pending calls. Later use opens new links. */
+  /** Closes the links to all servers not in `addresses`. Their pending calls fail, and later use opens new links. */
   keepOnly(addresses: readonly string[]): void {
     for (const address of this.#polled.keys()) if (!addresses.includes(address)) this.#forget(address);
     for (const [address, peer] of this.#called) {
@@ -320,12 +334,15 @@ export class StatusWatch {
     this.#ask = ask;
   }
 
-  /** The initial addresses, and those of the newest members. The initial ones stay, as only they may be reachable. */
+  /**
+   * The addresses given to the constructor, and those in the newest known configuration. The given addresses are kept,
+   * because the addresses in the configuration may not be reachable from here.
+   */
   get addresses(): readonly string[] {
     return [...new Set([...this.#given, ...this.#members])];
   }
 
-  /** The scribes that answered when they were last asked, the one with most committed entries first. */
+  /** The scribes that answered when they were last asked, sorted by commit index, highest first. */
   get answers(): readonly FoundScribe[] {
     const found = scribesAmong(this.addresses.flatMap((address) => this.#last.get(address) ?? []));
     return found.sort((one, other) => other.status.commitIndex - one.status.commitIndex);
@@ -335,7 +352,7 @@ export class StatusWatch {
     return this.answers.length >= this.addresses.length;
   }
 
-  /** The error with which the scribes refuse this caller, if all of them do; otherwise null. */
+  /** If all scribes refuse this caller, the error of the first scribe; otherwise null. */
   get refusal(): ScriptoriumError | null {
     return this.#refusals.length < this.addresses.length ? null : (this.#refusals[0] ?? null);
   }
@@ -349,7 +366,7 @@ export class StatusWatch {
 
   /**
    * Asks all known scribes for their status, then any new members that they list, and so on. Each round waits for all
-   * its requests, but only briefly once any scribe has answered.
+   * its requests, but once any scribe has answered, it waits only for the grace period of `askQuorum`.
    */
   async poll(): Promise<void> {
     const asked = new Set<string>();
@@ -376,7 +393,7 @@ export class StatusWatch {
     return askQuorum(scribes, enough, async ({ address }) => {
       const asked = await this.#ask(address);
       const status = scribeIn(asked);
-      // Record "no status" first, so that a malformed status, which makes `learn` throw, is not kept.
+      // `learn` throws for a malformed status. Record "no status" first, so that such a status is not kept.
       this.#last.set(address, { ...asked, status: null });
       if (status === null) throw this.silence;
       this.learn(status.configuration.index, status.configuration);
@@ -420,8 +437,9 @@ interface Failed {
 }
 
 /**
- * The least informative error codes, in falling order of priority. Any other code takes priority over these. RANGE_GONE
- * is last, because "this does not exist" is true only if every scribe says so.
+ * The least informative error codes. To choose one code for several failures, `failure` prefers any code that is not
+ * listed here, and then the code that is listed first. RANGE_GONE is last, because "this does not exist" is true only
+ * if every scribe says so.
  */
 const VAGUE = ['UNREACHABLE', 'CONNECTION_LOST', 'CORRUPT', 'RANGE_GONE'];
 
@@ -440,15 +458,15 @@ export interface Gathered<T> {
 
 /**
  * The scribes that have recently missed the grace period of `askQuorum`: for each address, until when it counts as a
- * straggler. This is shared by all links, because storing a snapshot asks a quorum about ten times, over new links each
- * time. Waiting for a dead scribe each time would slow the snapshot down while the log keeps growing.
+ * straggler. The map is global, because storing a snapshot calls `askQuorum` about ten times, each time with new links.
+ * Waiting the full grace period for a dead scribe each time would slow the snapshot down while the log keeps growing.
  */
 const stragglers = new Map<string, number>();
 
 /**
- * Runs `act` for all scribes concurrently, and resolves with the answers and failures so far. It resolves when all have
- * ended, or after a short grace period. The grace period starts when `enough` scribes have succeeded, or when so many
- * have failed that fewer than `useful` can succeed. Never rejects: the caller must check the number of answers.
+ * Runs `act` for all scribes concurrently. Resolves when all calls of `act` have settled, or at the end of a short
+ * grace period, with the answers and failures so far. The grace period starts when `enough` scribes have succeeded, or
+ * when so many have failed that fewer than `useful` can succeed. Never rejects: the caller must count the answers.
  */
 export function askQuorum<Scribe extends { readonly address: string }, T>(
   scribes: readonly Scribe[],
@@ -499,14 +517,17 @@ export function askQuorum<Scribe extends { readonly address: string }, T>(
   });
 }
 
-/** `askAny` asks one more scribe after this time, or after WAIT_FACTOR times the fastest scribe's latency if longer. */
+/**
+ * If no answer comes, `askAny` asks one more scribe after
+ * `max(MIN_WAIT_MILLIS, WAIT_FACTOR * the fastest scribe's latency)`.
+ */
 const MIN_WAIT_MILLIS = 250;
 const WAIT_FACTOR = 3;
 /** Scribes that answer within this time count as equally fast, so they share the work. */
 const FAST_MILLIS = 50;
 /** A scribe that has failed counts as this slow, so it is asked last. */
 const FAILED_MILLIS = 60_000;
-/** A scribe that was slow or has failed is tried again after this time. */
+/** An idle scribe's latency is forgotten after this time, so that a slow or failed scribe gets another chance. */
 const FORGET_MILLIS = 10_000;
 
 /** Tracks how fast one scribe answers, so that `askAny` can choose the fastest. */
@@ -569,9 +590,10 @@ const isPreferred = (source: Source): boolean =>
   source.isNear?.() === true && latencyOf(source).latencyMillis < MIN_WAIT_MILLIS;
 
 /**
- * Runs `act` for one source after another, and resolves with the first success. It starts with `atOnce` sources, and
- * prefers those in the caller's zone, then those that are expected to answer first. If a source fails or is slow, the
- * next is tried as well. Each source is tried only once. Rejects if all fail; `what` names the data in that error.
+ * Runs `act` for one source (a scribe that may have the data) after another, and resolves with the first success. It
+ * starts with `atOnce` sources concurrently. If a source fails or is slow, the next source is tried as well. Sources in
+ * the caller's zone come first, then those that are expected to answer soonest. Each source is tried only once. Rejects
+ * if all sources fail; `what` names the data in that error.
  */
 export function askAny<Holder extends Source, T>(
   sources: readonly Holder[],
@@ -586,7 +608,7 @@ export function askAny<Holder extends Source, T>(
     let cancel = (): void => {};
     const askNext = (): void => {
       cancel();
-      if (failed.length === sources.length) reject(failure(`no scribe delivers ${what}`, failed, 'not-executed'));
+      if (failed.length === sources.length) reject(failure(`no scribe could deliver ${what}`, failed, 'not-executed'));
       const isUnderWay = untried.size + failed.length < sources.length;
       const able = [...untried]
         .filter((candidate) => !latencyOf(candidate).isBusy || !isUnderWay)

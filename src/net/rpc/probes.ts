@@ -22,7 +22,7 @@ export interface LinkStats {
 export interface Usage extends ProcessTimes {
   /** A histogram of the time spent in each stage of a write. A scribe reports only the stage `fsync`. */
   readonly stages: WorkerStatus['stages'];
-  /** The bytes and syncs that a scribe has written to its disk. Absent for a worker. */
+  /** The number of bytes that a scribe has written to its disk, and the number of syncs. Absent for a worker. */
   readonly written?: ScribeStatus['written'];
   /** How long a worker has delayed writes so that a snapshot could keep up with them. Absent for a scribe. */
   readonly throttledMillis?: number;
@@ -32,13 +32,19 @@ export interface Usage extends ProcessTimes {
   readonly leadingTerm?: number | undefined;
 }
 
-/** The minimum number and total time of round trips. On a fast link, the JIT compiler needs hundreds to warm up. */
+/**
+ * Round trips are measured at least `count` times, and for at least `millis`. On a fast link, the first few hundred are
+ * too slow, because the JIT compiler is still warming up.
+ */
 const ROUND_TRIPS = { count: 5, millis: 150 };
-/** How long throughput is measured, in addition to `FILL_ROUND_TRIPS`. */
+/** Throughput is measured for this many milliseconds, plus the time of `FILL_ROUND_TRIPS` round trips. */
 const FILL_MILLIS = 400;
 /** TCP needs about this many round trips to reach its full speed. */
 const FILL_ROUND_TRIPS = 16;
-/** Bursts grow until they queue for this long. Much longer ones could hold up heartbeats, and cause an election. */
+/**
+ * Bursts double in size until one spends about this long in the link's queue. Much larger bursts could delay heartbeats
+ * and cause an election.
+ */
 const QUEUE_MILLIS = 30;
 const MAX_BURST_BYTES = 8 * 1024 * 1024;
 /** The sender counts as the bottleneck if its event loop was busy for more than this fraction of the time. */
@@ -85,8 +91,8 @@ async function fill(peer: Callee, roundTripMillis: number): Promise<LinkStats> {
 
 /**
  * Measures the links from this process to these servers, and returns the results by address. A server that does not
- * answer is left out. All links are loaded at the same time, as a leader would load them, so links that share a network
- * card each show their share of it. Never rejects.
+ * answer is left out. Data is sent on all links concurrently, as a leader would send it. So if several links share a
+ * network card, each result is that link's share of the card's bandwidth. Never rejects.
  */
 export async function measureLinks(addresses: readonly string[], access: Access): Promise<Record<string, LinkStats>> {
   const peers = addresses.map((address) => new Peer(access, address));

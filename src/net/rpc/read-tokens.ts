@@ -14,7 +14,10 @@ import { blocksOf, fitsReadToken, macOf, RANGES, READ_TOKEN, type ReadToken } fr
 import type { Access } from '../security.ts';
 import { ask, askAny, askQuorum, type Peer, Peers } from './peers.ts';
 
-/** A scribe's key is refetched at the age `renewed`, and not used beyond the age `used`. Scribes accept it for 30 s. */
+/**
+ * A worker fetches a scribe's key again once the key is `renewed` ms old, and stops signing with it once it is `used`
+ * ms old. Scribes accept a key for 30 s.
+ */
 const KEY_MILLIS = { renewed: 5000, used: 15_000 };
 
 /** Signs read tokens on a worker, and caches the scribes' keys. */
@@ -23,12 +26,15 @@ export class ReadTokenIssuer {
   #renewal: Promise<unknown> = Promise.resolve();
   #renewAt = 0;
 
-  /** Returns an encoded token for `ranges`, or null if no scribe's key is available. Rejects with TOO_LARGE. */
+  /**
+   * Returns an encoded token for `ranges`, or null if no scribe's key is available. Rejects with TOO_LARGE if the
+   * ranges do not fit into one token.
+   */
   async issue(scribes: readonly Peer[], ranges: readonly DataBlobRange[]): Promise<Uint8Array | null> {
     if (!fitsReadToken(ranges))
       throw new ScriptoriumError(
         'TOO_LARGE',
-        `a read token is for 1 to ${MAX_PIECE_BLOCKS} blocks of 4 KiB, and no range is empty; make several tokens`,
+        `a read token must cover 1 to ${MAX_PIECE_BLOCKS} blocks of 4 KiB, and no range may be empty; split a larger read over several tokens`,
       );
     if (systemClock.now() >= this.#renewAt) this.#renew(scribes);
     return this.#sign(scribes, ranges) ?? (await this.#renewal.then(() => this.#sign(scribes, ranges)));
@@ -65,7 +71,7 @@ export async function redeem({ ranges, scribes }: ReadToken, scribe: Peer): Prom
   return piece;
 }
 
-/** The most blocks that are being read at once. It keeps a caller below a scribe's limit on requests for one link. */
+/** The maximum number of blocks being read concurrently. It keeps a caller below a scribe's request limit per link. */
 const MAX_READING_BLOCKS = 2 * MAX_PIECE_BLOCKS;
 /** A smaller read counts as this many blocks, so that at most 16 reads are pending. */
 const MIN_READ_BLOCKS = MAX_READING_BLOCKS / 16;
@@ -79,15 +85,18 @@ export class ReadWindow {
   }
 }
 
-/** How long a read waits for a first link to any scribe. If none opens in time, later reads do not wait at all. */
+/**
+ * How long a read waits for the first link to any scribe. If no link opens in time, later reads fail without waiting
+ * until a link is open.
+ */
 const FIRST_LINK_MILLIS = 500;
 /**
- * How long a read waits before it also asks a second scribe. This is longer than between servers, because the client's
- * own link may be the bottleneck, and a second reply would then only slow down the first.
+ * How long a read waits for one scribe before it also asks a second scribe. A client waits longer than a server does,
+ * because the client's own network may be the bottleneck, and a second reply would then only slow down the first.
  */
 const SECOND_SCRIBE_MILLIS = 1000;
 const REDIAL_MILLIS = 10_000;
-/** Links are closed after one to two such periods without a read, because a scribe accepts only so many clients. */
+/** Links close after one to two periods of this length without a read, because a scribe limits its client count. */
 const IDLE_MILLIS = 15_000;
 
 /** Reads from scribes with read tokens, in a client. */

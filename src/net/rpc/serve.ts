@@ -8,9 +8,8 @@ import { CLOSE_PROTOCOL_ERROR } from '../links/transport/close-codes.ts';
 import type { Link, LinkHandlers } from '../links/transport/transport.ts';
 
 /**
- * Returns the handlers for a client's link. They answer pings and `padding` (filler that measures a link's speed)
- * themselves, and pass all other permitted requests to `handle`. A request's bytes are valid only until `handle`
- * returns.
+ * Returns the handlers for a client's link. They answer pings, and `padding` requests (filler that measures a link's
+ * speed). They pass all other permitted requests to `handle`. A request's bytes are valid only until `handle` returns.
  */
 export const answerRequests = (
   link: Link,

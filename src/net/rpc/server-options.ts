@@ -24,7 +24,7 @@ export interface ServerOptions {
    */
   readonly tls?: string | undefined;
   /**
-   * Without `tls`, let every machine that reaches the port read and change everything.
+   * Allows a non-loopback `host` without `tls`. Anyone who can reach the port can then read and change everything.
    * @defaultValue false
    */
   readonly insecure?: boolean;
@@ -41,7 +41,7 @@ export interface ServerOptions {
    */
   readonly logger?: Logger;
   /**
-   * The source of connections if a scribe and a worker share the port. No new port is opened then.
+   * Set if a scribe and a worker share one port. The server then gets its connections from here, and opens no port.
    * @internal
    */
   readonly share?: PortShare | undefined;

@@ -1,10 +1,11 @@
 /**
  * Changes the tuning settings of a running server, such as its batch size. This file has both the caller's and the
- * server's side. There are three layers, and each takes precedence over the one before:
+ * server's side. Settings come in three layers, and each layer takes precedence over the one before:
  *
  * 1. The settings that the server was started with.
- * 2. Kept settings, which last until the server stops.
- * 3. An override, which has a lease. It expires unless it is renewed, so a tool that crashes leaves nothing behind.
+ * 2. Kept settings, which an operator sets and which last until the server stops.
+ * 3. An override, which expires after a time, called its lease, unless it is renewed. So a tool that overrides settings
+ *    and then crashes leaves no change behind.
  *
  * Neither kept settings nor overrides are written to disk.
  */
@@ -19,7 +20,7 @@ import { askOnce } from './status-queries.ts';
 
 const MAX_LEASE_MILLIS = 30_000;
 
-/** The range that fits in the request. The server checks the real limits of each setting. */
+/** The range of values that a request can encode. The server checks the real limits of each setting. */
 const SETTING = integer(1, 2 ** 32 - 1);
 const checkSettings = optionsCheck<Settings>({
   maxBatchBytes: SETTING,
@@ -30,13 +31,13 @@ const checkSettings = optionsCheck<Settings>({
 
 function checkLease(millis: number): void {
   if (Number.isInteger(millis) && millis >= 1 && millis <= MAX_LEASE_MILLIS) return;
-  throw new ScriptoriumError('BAD_OPTION', `settings are changed for 1 to ${MAX_LEASE_MILLIS} ms, not for ${millis}`);
+  throw new ScriptoriumError('BAD_OPTION', `an override must last from 1 to ${MAX_LEASE_MILLIS} ms, not ${millis}`);
 }
 
 /**
- * Overrides a server's settings for `leaseMillis`, replacing any earlier override. `{}` ends the override. Resolves
- * with all settings now in force. After BAD_OPTION or FORBIDDEN, nothing was changed. After CONNECTION_LOST, the
- * override may be in force until its lease ends.
+ * Overrides a server's settings for `leaseMillis`, replacing any earlier override. Empty `settings` end the override.
+ * Resolves with all settings now in force. After BAD_OPTION or FORBIDDEN, nothing was changed. After CONNECTION_LOST,
+ * the override may be in force until its lease expires.
  */
 export async function overrideSettings(
   address: string,
@@ -50,8 +51,9 @@ export async function overrideSettings(
 }
 
 /**
- * Adds to the settings that a server keeps until it stops. `{}` drops all kept settings. After BAD_OPTION, FORBIDDEN or
- * WRONG_PROTOCOL, nothing was changed. After CONNECTION_LOST, the server's status shows whether the change was made.
+ * Changes a server's settings until it stops. The change is merged with earlier kept settings, and empty `settings`
+ * drop them all. After BAD_OPTION, FORBIDDEN or WRONG_PROTOCOL, nothing was changed. After CONNECTION_LOST, the
+ * server's status shows whether the change was made.
  */
 export async function keepSettings(address: string, access: Access, settings: Settings): Promise<void> {
   checkSettings(settings);
@@ -102,10 +104,10 @@ export class SettingsLease {
     const before = this.#held;
     before?.cancel();
     if (names.some((name) => before?.settings[name] !== settings[name]))
-      log.info({ ...settings, leaseMillis }, 'an operator has changed settings for a while');
+      log.info({ ...settings, leaseMillis }, 'an operator has overridden settings temporarily');
     const cancel = clock.setTimer(
       leaseMillis,
-      () => void this.#end('changed settings were not renewed, and have ended'),
+      () => void this.#end('the override of settings was not renewed, and has expired'),
     );
     this.#held = { settings, until: clock.now() + leaseMillis, cancel };
     return this.#inForce;
@@ -116,7 +118,7 @@ export class SettingsLease {
     this.#apply(settings);
     this.#kept = Object.keys(settings).length === 0 ? {} : { ...this.#kept, ...settings };
     this.reconfigured();
-    this.#options.log.info({ ...this.#configured }, 'an operator has changed settings until this server ends');
+    this.#options.log.info({ ...this.#configured }, 'an operator has changed settings until this server stops');
     return this.#inForce;
   }
 

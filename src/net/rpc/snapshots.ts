@@ -1,8 +1,8 @@
 /**
  * Stores, lists and reads snapshots of the state machine, which the scribes keep as objects (see objects.ts).
  *
- * A worker first stores a snapshot, then checks that it restores the state, and then marks it as verified. Scribes list
- * a snapshot, copy it to each other, and drop the log that it replaces only once it is verified.
+ * A worker first stores a snapshot, then checks that it restores the state, and then marks it as verified. Only after
+ * that do the scribes list the snapshot, copy it to each other, and drop the log that it replaces.
  */
 import { systemClock } from '../../base/clock.ts';
 import type { Blocks } from '../../wire/checked-blocks.ts';
@@ -40,9 +40,9 @@ export async function storeSnapshot(
 }
 
 /**
- * Marks a stored snapshot as verified, and resolves when a quorum has recorded that durably. The retention says how
- * much older log the scribes keep; a later call replaces it. After an error the outcome is unknown, because a mark that
- * has reached one scribe spreads to all.
+ * Marks a stored snapshot as verified, and resolves when a quorum has recorded that durably. The `Retention` says how
+ * much of the log before the snapshot the scribes keep; a later call can change it. After an error the outcome is
+ * unknown: if even one scribe has recorded the verification, the others learn it from that scribe.
  */
 export function markVerified(
   access: Access,
@@ -61,7 +61,7 @@ export function markVerified(
     const { answers, failed } = await askQuorum(links, quorum, (link) => ask(link, call, 'noted'));
     if (answers.length < quorum)
       throw failure(
-        `it takes ${quorum} of ${links.length} scribes to note that a snapshot is verified`,
+        `${quorum} of ${links.length} scribes must record that the snapshot is verified`,
         failed,
         'unknown',
       );
@@ -95,7 +95,7 @@ export interface ListedSnapshot {
 
 /**
  * Returns the verified snapshots of the scribes that answer, newest first. If no snapshot is found and fewer than half
- * of the scribes have answered, rejects with the errors of the others.
+ * of the scribes have answered, rejects with the errors of the scribes that did not answer.
  */
 export async function listSnapshots(
   access: Access,
@@ -118,8 +118,8 @@ export async function listSnapshots(
 }
 
 /**
- * Yields the checked blocks of a snapshot, verified or not. Throws RANGE_GONE if no scribe has it, CORRUPT if no copy
- * is good, or a scribe's error.
+ * Yields the blocks of a snapshot, after checking their hashes. The snapshot need not be marked as verified. Throws
+ * RANGE_GONE if no scribe has it, CORRUPT if no copy is good, or a scribe's error.
  */
 export const readSnapshot = (
   access: Access,

@@ -16,17 +16,17 @@ import { Connection, type ConnectionOptions, isRefusal } from './connection.ts';
 const ANSWER_MILLIS = 4000;
 const TIMEOUT_MILLIS = 15_000;
 /**
- * The pause between polls in `awaitLeader`: `min` plus `share` of the time waited so far, up to `max`. It grows because
+ * The pause between polls in `awaitLeader` is `Math.min(max, min + share * timeWaitedSoFar)`. The pause grows because
  * each poll takes time from workers that may be busy replaying the log.
  */
 const POLL_MILLIS = { min: 10, max: 100, share: 1 / 4 };
 
-/** Access without TLS that accepts a server of any cluster. */
+/** Connection settings that use no TLS, and accept a server of any cluster. */
 export const ANYBODY: Access = { clusterId: ANY_CLUSTER };
 
 /**
- * Returns access for a caller that knows addresses but no cluster id. It adopts the cluster of the first server that
- * answers, and refuses other clusters from then on, because an address may later be reused by another cluster.
+ * Returns connection settings for a caller that knows addresses but no cluster id. The settings remember the cluster of
+ * the first server that answers. From then on they refuse other clusters, which may later reuse one of the addresses.
  */
 export function firstCluster(security?: Security): Access {
   let known = ANY_CLUSTER;
@@ -40,7 +40,7 @@ export function firstCluster(security?: Security): Access {
       if (known === clusterId) return;
       throw new ScriptoriumError(
         'WRONG_CLUSTER',
-        `the server belongs to cluster ${clusterId}, but ${known} answered first`,
+        `the server belongs to cluster ${clusterId}, but the first server that answered belongs to cluster ${known}`,
       );
     },
   };
@@ -92,8 +92,8 @@ export const askStatus = (address: string, access: Access): Promise<ScribeStatus
   withConnection(address, access, statusOver);
 
 /**
- * Returns a server's status, and how its clock differs from ours. Rejects if the request fails, and with UNREACHABLE if
- * a part of the status is missing.
+ * Returns a server's status, and how its clock differs from the local clock. Rejects if the request fails. Rejects with
+ * UNREACHABLE if a part of the status is missing.
  */
 export async function askStatusAndClock(
   address: string,
@@ -145,7 +145,7 @@ async function askForJson(connection: Connection, call: ClientCall, timeoutMilli
 }
 
 /**
- * Returns the status of the server at the other end. If it gives none within 4 s, closes the connection and rejects.
+ * Requests a server's status over `connection`. If no answer arrives within 4 s, closes the connection and rejects.
  */
 export async function statusOver(connection: Connection): Promise<ScribeStatus | WorkerStatus> {
   const status = await askForJson(connection, { kind: 'status' }, ANSWER_MILLIS);
@@ -153,7 +153,10 @@ export async function statusOver(connection: Connection): Promise<ScribeStatus |
   return status as ScribeStatus | WorkerStatus;
 }
 
-/** Opens a link for one request that is answered with a JSON object. Rejects with the server's error, or the link's. */
+/**
+ * Opens a connection, makes one request, and returns the JSON object with which the server answers. Rejects with the
+ * error that the server sent, or with the error of the connection.
+ */
 export async function askOnce(
   address: string,
   access: Access,
@@ -162,7 +165,7 @@ export async function askOnce(
 ): Promise<object> {
   const answer = await withConnection(address, access, (connection) => askForJson(connection, call, timeoutMillis));
   if (answer !== null) return answer;
-  throw new ScriptoriumError('BAD_FRAME', `${address} gives a wrong answer to ${call.kind}`, { outcome: 'unknown' });
+  throw new ScriptoriumError('BAD_FRAME', `${address} gave no valid answer to ${call.kind}`, { outcome: 'unknown' });
 }
 
 /**
@@ -171,8 +174,8 @@ export async function askOnce(
 const PROBE_MILLIS = 30_000;
 
 /**
- * Asks a scribe to benchmark its disk, as the command `probe-disk` does. That takes a few seconds, and slows down the
- * log. Rejects with FORBIDDEN, with NO_SPACE if the disk has little room, or with an error of the disk or the link.
+ * Asks a scribe to benchmark its disk, as the command `probe-disk` does. That takes a few seconds, and slows down
+ * log writes. Rejects with FORBIDDEN, with NO_SPACE if the disk is nearly full, or with a disk or connection error.
  */
 export async function probeDiskOf(address: string, access: Access): Promise<NativeDiskProbe> {
   const probe = await askOnce(address, access, { kind: 'probeDisk' }, PROBE_MILLIS);
@@ -182,8 +185,8 @@ export async function probeDiskOf(address: string, access: Access): Promise<Nati
 }
 
 /**
- * Asks a scribe to time a few synced writes. Returns null on failure. The scribe stops after 1 s, even if its disk
- * hangs.
+ * Asks a scribe to time a few synced writes. Returns null on failure. The scribe ends the measurement after 1 s, even
+ * if its disk hangs.
  */
 export async function measureDisk(address: string, access: Access): Promise<DiskTimes | null> {
   const reported = await askOnce(address, access, { kind: 'measureDisk' }).catch(() => ({}));
@@ -197,7 +200,7 @@ export const isScribe = (status: ScribeStatus | WorkerStatus): status is ScribeS
 export interface Asked {
   readonly address: string;
   readonly status: ScribeStatus | WorkerStatus | null;
-  /** The error if a server answered but gave no status. The server counts as absent only if both fields are null. */
+  /** The error with which the server refused the request. If `status` and `refusal` are null, no server answered. */
   readonly refusal: ScriptoriumError | null;
 }
 
@@ -221,7 +224,8 @@ export const refusalAmong = (asked: readonly Asked[]): ScriptoriumError | null =
   asked.find(({ refusal }) => refusal !== null)?.refusal ?? null;
 
 /**
- * Throws a server's refusal if no server gave a status and one refused the caller in a way that retrying cannot fix.
+ * Throws if no server gave a status and at least one server refused the caller for a reason that a retry cannot fix.
+ * The thrown error is that server's refusal.
  */
 export function checkAdmitted(asked: readonly Asked[]): void {
   const refusal = asked.map((result) => result.refusal).find(isRefusal);
@@ -259,7 +263,7 @@ export async function furthestScribe(access: Access, addresses: readonly string[
   return best;
 }
 
-/** Returns the current leader: the worker with the highest term among those that report to be the leader. */
+/** Returns the current leader: the worker with the highest term among those that claim to be the leader. */
 export const leaderAmong = (workers: readonly WorkerStatus[]): WorkerStatus | null =>
   workers.reduce<WorkerStatus | null>(
     (best, worker) => (worker.role === 'leader' && worker.term > (best?.term ?? -1) ? worker : best),
@@ -286,8 +290,8 @@ export interface AwaitLeaderOptions {
 
 /**
  * Waits for a leader that has applied all committed entries. The leader need not be listed in `workers`. Rejects with
- * NO_LEADER if no worker reads or applies more of the log for `timeoutMillis`. Rejects at once with HALTED if the log
- * belongs to a different state machine than the leader runs.
+ * NO_LEADER if no worker reads or applies more of the log for `timeoutMillis`. Rejects immediately with HALTED if the
+ * log belongs to a different state machine than the one that the leader runs.
  */
 export async function awaitLeader(
   workers: readonly string[],
@@ -308,7 +312,8 @@ export async function awaitLeader(
     const leader = leaderAmong(statuses);
     const [, mismatch] = leader?.notReady?.split(`${WRONG_MACHINE}: `) ?? [];
     if (mismatch !== undefined) throw new ScriptoriumError('HALTED', mismatch, { outcome: 'not-executed' });
-    // A new leader's commit index may still be too low. So wait until it has applied the whole log that we first saw.
+    // A new leader's commit index may still be too low. So also wait until the leader has applied all entries that were
+    // in its log when this loop first saw it lead in this term.
     if (leader !== null && leader.term !== firstSeen?.term) firstSeen = leader;
     if (leader !== null && leader.appliedIndex >= Math.max(leader.commitIndex, firstSeen?.tailIndex ?? 0))
       return leader;
@@ -326,6 +331,6 @@ export async function awaitLeader(
   }
   throw new ScriptoriumError(
     'NO_LEADER',
-    `no worker of ${workers.join(', ')} leads, and nothing has moved for ${timeoutMillis / 1000} s${reasons}`,
+    `no leader is ready among ${workers.join(', ')}, and no worker has made progress for ${timeoutMillis / 1000} s${reasons}`,
   );
 }

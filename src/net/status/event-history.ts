@@ -42,14 +42,15 @@ export interface Activity {
   readonly intervalMillis: number;
   /** Time since the end of the newest interval. */
   readonly ageMillis: number;
-  /** The number of entries that a worker committed as leader, or that a scribe learned to be committed. */
+  /** The number of entries that a worker committed as leader, or that a scribe learned were committed. */
   readonly amounts: readonly number[];
   /** The median latency: of committing a batch on a worker, and of a disk write on a scribe. 0 if there were none. */
   readonly p50Micros: readonly number[];
   /** The 99th percentile of the latency in each interval. */
   readonly p99Micros: readonly number[];
   /**
-   * The maximum latency. It shows an outage that `p99Micros` hides, because under load few batches wait through one.
+   * The maximum latency. It reveals outages that `p99Micros` hides: under load, the few batches that wait during an
+   * outage are less than 1 % of all batches.
    */
   readonly maxMicros: readonly number[];
 }
@@ -76,7 +77,7 @@ export class History {
   readonly #startedAt: number;
   readonly #events = new Map<EventKind, Noted[]>();
   readonly #names = new Map<PeerKey, { readonly name: string; readonly role: Peer['role'] }>();
-  /** The role and id of each server whose link was lost. Only their return is recorded as a `linked` event. */
+  /** The role and id of each server whose link was lost. A new link is recorded as `linked` only for these servers. */
   readonly #lost = new Set<string>();
   #amounts: number[] = [];
   #p50: number[] = [];
@@ -112,7 +113,7 @@ export class History {
 
   linkUp(key: PeerKey, peer: Peer): void {
     const name = peer.role === 'scribe' ? peer.scribeId : peer.identity.workerId;
-    if (name === LOG_READER) return; // A client that reads the log is no server, and its links are of no interest.
+    if (name === LOG_READER) return; // A client that reads the log is not a server, so its links are not recorded.
     this.#names.set(key, { name, role: peer.role });
     // The key includes the role, because the scribe and the worker of a node have the same name.
     if (this.#lost.delete(`${peer.role} ${name}`)) this.note('linked', { who: name, detail: peer.role });

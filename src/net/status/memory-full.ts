@@ -12,9 +12,9 @@ const MEBIBYTE = 1024 * 1024;
 export const isFull = (memory: MemoryUse | null): memory is MemoryUse => memory !== null && memory.share >= FULL_SHARE;
 
 export function memoryFull({ share, limitBytes }: MemoryUse): ScriptoriumError {
-  const use = `the state needs ${formatShare(share)} of the ${Math.round(limitBytes / MEBIBYTE)} MiB that it may take`;
+  const use = `the state needs ${formatShare(share)} of the ${Math.round(limitBytes / MEBIBYTE)} MiB that it may use`;
   const remedy =
-    'remove data with `evenIfFull`, or give workers a larger container or heap ' +
+    'remove data with commands that have the option `evenIfFull`, or give the workers a larger container or heap ' +
     '(NODE_OPTIONS=--max-old-space-size=<MiB>)';
   return new ScriptoriumError('MEMORY_FULL', `${use}; ${remedy}`);
 }

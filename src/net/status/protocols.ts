@@ -6,9 +6,9 @@ import { REMEMBERED_MILLIS } from '../links/older-workers.ts';
 import type { ScribeStatus } from './status.ts';
 
 /**
- * Returns a description of each server that is not known to speak `protocol`. These are the members (voters or not)
- * that speak an older version or have no status in `scribes`, and the older workers that those scribes or the leader
- * remember.
+ * Returns a description of each server that is not known to speak `protocol`. These are:
+ * - member scribes, voters or not, that speak an older version or have no status in `scribes`;
+ * - workers with an older version that a scribe or the leader is connected to, or was recently (older-workers.ts).
  */
 export function serversLackingProtocol(
   protocol: number,
@@ -26,7 +26,7 @@ export function serversLackingProtocol(
   for (const links of [...scribes.map((scribe) => scribe.links), leader])
     for (const { workerId, protocol: spoken, absentMillis } of links.olderWorkers) {
       if (spoken >= protocol) continue;
-      const forgotten = `it is forgotten in ${Math.ceil((REMEMBERED_MILLIS - (absentMillis ?? 0)) / 1000)} s`;
+      const forgotten = `it stops counting in ${Math.ceil((REMEMBERED_MILLIS - (absentMillis ?? 0)) / 1000)} s`;
       const what = absentMillis === null ? `speaks ${spoken}` : `spoke ${spoken} and is absent (${forgotten})`;
       workers.set(workerId, `worker ${workerId} ${what}`);
     }

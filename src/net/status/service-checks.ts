@@ -60,13 +60,16 @@ const STATUS_FIELDS: Rules<ServiceStatus> = {
   tiles: listOf(shaped<StatusTile>({ label: STRING, value: STRING, note: STRING, health: HEALTH })),
   tables: listOf(shaped<StatusTable>({ title: STRING, head: STRINGS, rows: required(listOf(ROW)) })),
 };
-const METRIC_NAME = required(matching('a name of letters, digits and _', /^[a-z_]\w*$/i));
-const LABELS = rule('strings by names of letters, digits and _', (labels) =>
+const METRIC_NAME = required(matching('a name of letters, digits and underscores', /^[a-z_]\w*$/i));
+const LABELS = rule('an object with string values and keys of letters, digits and underscores', (labels) =>
   Object.entries(labels as object).every(([name, value]) => METRIC_NAME.accepts(name) && STRING.accepts(value)),
 );
 const SAMPLES = required(listOf(shaped({ labels: LABELS, value: required(NUMBER) })));
 
-/** The rule for a local service's status. An unknown field is refused, because it probably belongs in `stats`. */
+/**
+ * The rule for the status of a service in this process. An unknown field is refused, because the service's author
+ * probably meant to put it in `stats`.
+ */
 export const OWN_STATUS = nested(optionsCheck(STATUS_FIELDS));
 /** The rule for a local service's metrics. */
 export const METRICS = listOf(
@@ -92,7 +95,7 @@ function fits(value: unknown, shape: Rule): boolean {
 export const servicesOf = ({ services }: ServicesStatus): readonly (readonly [string, ServiceStatus])[] =>
   Object.entries(services ?? {}).filter(([, status]) => fits(status, shaped(STATUS_FIELDS)));
 
-/** A server's status combines two lists of alarms: the server's own, and those about its certificates. */
+/** Twice the usual limit, because a status combines two lists: a server's own alarms and its certificate alarms. */
 const MAX_ALARMS_OF_PEER = 2 * MAX_ALARMS;
 
 /**

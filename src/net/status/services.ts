@@ -5,7 +5,7 @@
 
 import type { Severity } from '../../base/alarms/alarms.ts';
 
-/** The severity of the worst alarm, or `good` without any. */
+/** The severity of the worst alarm, or `good` if there is no alarm. */
 export type Health = 'good' | Severity;
 
 /**
@@ -28,13 +28,13 @@ export interface StatusTable {
   readonly title: string;
   /** The heading of each column. */
   readonly head: readonly string[];
-  /** The rows. `why` explains what is wrong with a row, and is empty if nothing is. */
+  /** The rows. `why` explains what is wrong with a row, and is empty for a healthy row. */
   readonly rows: readonly { readonly health: Health; readonly cells: readonly string[]; readonly why: string }[];
 }
 
 /**
- * What a service reports, as plain JSON. The tools show the lines, tiles and tables of the leader's instance. Report
- * problems through `worker.alarms`, not here.
+ * What a service reports, as plain JSON. Every worker runs the service, but the tools show only the leader's lines,
+ * tiles and tables. Report problems through `worker.alarms`, not here.
  */
 export interface ServiceStatus {
   /**
@@ -44,7 +44,7 @@ export interface ServiceStatus {
   readonly stats?: object;
   /**
    * What `scriptorium status` prints.
-   * @defaultValue one line with the name of the service, and its statistics except objects and arrays
+   * @defaultValue one line with the name of the service and those fields of `stats` that are not objects or arrays
    */
   readonly lines?: readonly string[];
   /** Values for the top of the dashboard and of `top`. */
@@ -53,7 +53,7 @@ export interface ServiceStatus {
   readonly tables?: readonly StatusTable[];
 }
 
-/** One time series of a metric, with its value now. */
+/** One time series of a metric, with its current value. */
 export interface MetricSample {
   /** The labels that distinguish this series from the other series of its metric. */
   readonly labels?: Readonly<Record<string, string>>;
@@ -61,9 +61,9 @@ export interface MetricSample {
   readonly value: number;
 }
 
-/** A metric for Prometheus. `gauge` and `counter` make one. */
+/** A metric for Prometheus. Create it with `gauge` or `counter`. */
 export interface ServiceMetric {
-  /** Letters, digits and `_`, like the names of labels. If the name is already in use, this metric is left out. */
+  /** May contain only letters, digits and `_`, as may label names. If the name is taken, this metric is left out. */
   readonly name: string;
   /** A counter only grows while its process runs. A gauge may also fall. */
   readonly type: 'gauge' | 'counter';
@@ -98,8 +98,8 @@ export interface ServicesStatus {
 }
 
 /**
- * The services whose statistics are top-level fields of a worker's status, and not under `services`. Older versions
- * look for them there, and a status must never lose a field.
+ * The services whose statistics are top-level fields of a worker's status, and not under `services`. Older versions of
+ * the tools expect them at the top level, so they must not move.
  */
 export const TOP_LEVEL_STATS: readonly string[] = ['logs', 'timers', 'archive'];
 

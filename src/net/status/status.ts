@@ -50,11 +50,11 @@ export interface DataBlobsStatus {
   /** The total size of those data blobs. */
   readonly bytes: number;
   /**
-   * Bytes of data blobs that the scribe wants to drop once they are archived; 0 without tiering. Absent in old
+   * Bytes of data blobs that the scribe wants to drop as soon as they are archived; 0 without tiering. Absent in older
    * versions.
    */
   readonly excessBytes?: number;
-  /** How many bytes of cold data blobs the scribe has room to store again. Absent in older versions. */
+  /** How many bytes of cold data blobs the scribe has room to fetch again. Absent in older versions. */
   readonly spareBytes?: number;
   /** Number of data blobs that this scribe lacks. It gets them from the other scribes. */
   readonly missing: number;
@@ -62,7 +62,7 @@ export interface DataBlobsStatus {
   readonly damaged: number;
   /** Number of damaged data blobs that were replaced since this scribe started. */
   readonly repaired: number;
-  /** True if the last data blob was refused for lack of space, and none was deleted since. */
+  /** True if the scribe refused the last data blob for lack of space, and has deleted no data blob since. */
   readonly isFull: boolean;
   /** The `detail` of the alarm `failing-repair`, or null if it is not raised. Older versions read this field. */
   readonly lastError: string | null;
@@ -112,15 +112,16 @@ export interface ScribeStatus extends SettingsStatus {
   /** Size of the log on this disk. A snapshot lets the scribe drop the entries that it covers. */
   readonly logBytes: number;
   /**
-   * The size of the log after the newest snapshot, not counting most out-of-line values that are still in use. For
-   * entries that were written before the scribe started, the size is estimated.
+   * The size of the log after the newest snapshot, from which the leader decides when to take the next snapshot. Most
+   * out-of-line values that are still in use are not counted. For entries that were written before the scribe started,
+   * the size is estimated.
    */
   readonly logBytesSinceSnapshot: number;
   /** True if the disk is running out of space, and the log is so large that a snapshot would help. */
   readonly isShortOfSpace: boolean;
   /**
-   * With an archive, the index up to which the log is archived; 0 until a leader has reported it. Up to a limit, the
-   * scribe does not drop later entries.
+   * The index up to which the log is archived; 0 until a leader has reported it, and absent without an archive. The
+   * scribe keeps the entries after this index, unless they grow beyond a limit.
    */
   readonly archivedIndex?: number;
   /** Free space in the file system of this disk; null until it was first measured. */
@@ -174,7 +175,7 @@ export interface ScribeStatus extends SettingsStatus {
   readonly durabilityWarning: string | null;
 }
 
-/** How long small synced writes took on the disk of a scribe, one after the other. */
+/** The latency of small synced writes on a scribe's disk, measured with one write at a time. */
 export interface DiskTimes {
   readonly p50Micros: number;
   readonly maxMicros: number;
@@ -230,7 +231,10 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   readonly startedCode: string;
   /** The settings of the running code, as they were given. The hash `code` covers them. Absent if there are none. */
   readonly machineSettings?: Readonly<Record<string, unknown>>;
-  /** The major version of Node.js on the leader that answered the last applied commands. Absent if the log lacks it. */
+  /**
+   * The major version of Node.js on the leader that answered the last applied commands. Absent if the log does not
+   * record the version, or if the results cannot depend on it.
+   */
   readonly answeringNodeMajor?: number;
   /**
    * Set while the code that this worker was started with (`wanted`) waits to be deployed; otherwise null. If this
@@ -242,9 +246,9 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   /** How much memory the state needs, as last measured; null until the first garbage collection. */
   readonly memory: MemoryUse | null;
   /**
-   * This worker's newest state hashes, oldest first. Each is the checksum of all results, followed by the state
-   * machine's `digest` if it has one. They are reported for tools such as `stress`; workers compare their states
-   * through the log.
+   * This worker's newest state hashes, oldest first. Each consists of a checksum of all command results, followed by
+   * the state machine's `digest` if it has one. Only tools such as `stress` read this field. Workers compare their
+   * states through the log.
    */
   readonly digests: readonly StateDigest[];
   /** The number of client sessions in the state. Sessions make sure that a repeated call is applied only once (C01). */
@@ -284,7 +288,8 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   /** How long a leader may be silent before an election (R8). */
   readonly electionTimeoutMillis: number;
   /**
-   * The length of the leader's lease (R22), or 0 if leases are off. While `held`, reads need no round trip to scribes.
+   * `millis` is the length of the leader's lease (R22), or 0 if leases are off. While `held` is true, reads need no
+   * round trip to the scribes.
    */
   readonly lease: { readonly millis: number; readonly held: boolean };
   /** Network connections of this worker, and why other servers cannot be reached; null while the worker restarts. */
@@ -296,7 +301,8 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   /** What this leader knows of each scribe; empty unless this worker leads. */
   readonly scribes: readonly FollowingScribe[];
   /**
-   * A histogram for each stage of a write. It maps a duration in microseconds to a count of batches since the start.
+   * A histogram for each stage of a write. Each maps a duration in microseconds to the number of batches that took
+   * that long, since the worker started.
    */
   readonly stages: Readonly<Record<string, Readonly<Record<number, number>>>>;
   /** The worker's recent events and load. */

@@ -26,7 +26,8 @@ export interface ProcessTimes {
   /** When these times were read, on the process's monotonic clock. */
   readonly nowMillis: number;
   /**
-   * Totals since boot for the processors that this process may use. `busyMillis` includes time stolen by a hypervisor.
+   * Totals since boot for the processors that this process may use. `busyMillis` includes `stolenMillis`, the time that
+   * a hypervisor has given to other virtual machines.
    */
   readonly processors: Readonly<Record<'busyMillis' | 'stolenMillis' | 'totalMillis', number>>;
   readonly residentBytes?: number;

@@ -32,12 +32,13 @@ export function nameIn(certificate: X509Certificate): CertifiedName | null {
   return uris.length === 1 && rest.length === 0 && isName ? { clusterId, role: role as CertifiedRole, id } : null;
 }
 
-/** The DNS names and IP addresses in a certificate, for clients that check them. */
+/** Returns the DNS names and IP addresses in a certificate. They matter only to clients that verify the host name. */
 export const hostsIn = (certificate: X509Certificate): readonly string[] =>
   alternativeNames(certificate).flatMap((name) => /^(?:DNS|IP Address):([^"]+)$/.exec(name)?.[1] ?? []);
 
 /**
- * Splits the list of alternative names. Node quotes a name that contains a comma, and such a name must not be split.
+ * Splits the comma-separated list of alternative names. Node.js puts a name that contains a comma in quotes, and such a
+ * name is kept whole.
  */
 const alternativeNames = ({ subjectAltName = '' }: X509Certificate): readonly string[] =>
   (subjectAltName.match(/(?:[^,"]|"(?:[^"\\]|\\.)*")+/g) ?? []).map((name) => name.trim());

@@ -1,14 +1,13 @@
 /**
- * Signs and verifies bundles of state machine code. Workers fetch code from the scribes and run it. A worker's
- * signature shows that the code came from a worker, so that whoever controls a scribe cannot make workers run other
- * code.
+ * Signs and verifies bundles of state machine code. Workers fetch code from the scribes and run it. A signature proves
+ * that a bundle came from a worker, so an attacker who controls a scribe cannot make the workers run other code.
  */
 import { sign, verify, type X509Certificate } from 'node:crypto';
 import { nameIn } from './certified-name.ts';
 import type { Credentials } from './credentials.ts';
 import { certificatesIn } from './signatures.ts';
 
-/** A prefix of the signed bytes, so that nothing else that the same key signs can pass for a signature of code. */
+/** Prepended to the code before signing, so that a signature made for another purpose is never valid for code. */
 const PURPOSE = Buffer.from('scriptorium: the code of a state machine\0');
 
 const signed = (content: Uint8Array): Buffer => Buffer.concat([PURPOSE, content]);
@@ -23,7 +22,10 @@ export function signCode({ settings }: Pick<Credentials, 'settings'>, content: U
   return `${signature.toString('base64')}\n${settings.cert}`;
 }
 
-/** Returns null if a worker of this cluster has signed `content`, and otherwise the reason. Expiry is not checked. */
+/**
+ * Verifies that a worker of this cluster has signed `content`. Returns null if so, and otherwise the reason for the
+ * failure. An expired certificate is accepted.
+ */
 export function whyNotSigned(credentials: Credentials, content: Uint8Array, signature: string): string | null {
   try {
     const shown = certificatesIn(signature);
@@ -38,8 +40,8 @@ export function whyNotSigned(credentials: Credentials, content: Uint8Array, sign
 }
 
 /**
- * Whether the signer's certificate has the same issuer as our own. If not, the signature may become invalid when an old
- * certificate authority is removed.
+ * Whether the signer's certificate has the same issuer as this process's certificate. If not, the signer's issuer may
+ * be an old certificate authority, and the signature would become invalid when that authority is removed.
  */
 export function hasOwnIssuer({ settings }: Credentials, signature: string): boolean {
   const [own] = certificatesIn(String(settings.cert));

@@ -3,9 +3,10 @@
  * file of net/tls.
  *
  * The credentials come from a directory with `tls.key`, `tls.crt` and `ca.crt`. An optional file `revoked` lists the
- * serial numbers of withdrawn certificates. While a file named `optional` exists, connections without TLS are allowed
- * too. The files are reloaded when they change. TLS itself checks a certificate only in the handshake, so `Credentials`
- * also watches open connections, and ends them when the peer's certificate expires or is no longer trusted.
+ * serial numbers of withdrawn certificates. While the directory has a file named `optional`, connections without TLS
+ * are allowed too. The files are reloaded when they change. TLS itself checks a certificate only in the handshake, so
+ * `Credentials` also watches open connections, and closes them when the peer's certificate expires or is no longer
+ * trusted.
  *
  * In this folder, certified-name.ts defines the identity in a certificate, issue.ts makes certificates, and secret.ts
  * derives them from a shared secret. native-socket.ts does TLS in the C++ addon, and code-signature.ts signs code.
@@ -27,18 +28,21 @@ import { random } from '../../base/random.ts';
 import { type CertifiedName, nameIn, uriOf } from './certified-name.ts';
 import { certificatesIn, isSignedBy, serialOf, serialsIn } from './signatures.ts';
 
-/** If the files cannot be loaded at the start, they may be half replaced. They are read once more after this time. */
+/** If the files cannot be loaded at startup, they may be half replaced. They are read again after this time. */
 const REPLACED_MILLIS = 200;
 /**
- * When an authority is removed, the connections that relied on it must be reopened. A leader that lost all its links at
- * once would lose its leadership. So the dialling side closes these connections one at a time, this far apart.
+ * When an authority is removed, the connections that relied on it must be reopened. A leader that lost all its links
+ * simultaneously would lose its leadership. So the dialling side closes them one at a time, with this interval.
  */
 const TURN_MILLIS = 100;
-/** The accepting side gives the dialling side one to two times this long, and then closes such a connection itself. */
+/**
+ * When an authority is removed, the accepting side first waits for the dialling side to close the connection. It closes
+ * the connection itself after a random time between `GRACE_MILLIS` and `2 * GRACE_MILLIS`.
+ */
 const GRACE_MILLIS = 1000;
 /**
  * A connection keeps the certificate with which it was opened, even after a renewal. It is closed at a random moment
- * within this span before that certificate expires, so that a server does not lose all its links at once.
+ * within this span before that certificate expires, so that a server does not lose all its links simultaneously.
  */
 const LAST_SPAN_MILLIS = 60_000;
 /** The longest time between checks for expiry. One long timer would miss an expiry if the wall clock jumps. */
@@ -102,7 +106,10 @@ function chainOf(shown: Chain, authorities: Chain, nowMillis: number): Chain {
 const isTrusted = (chain: Chain, authorities: Chain): boolean =>
   chain.some((certificate) => authorities.includes(certificate));
 
-/** Throws if an authority's root is not in `ca.crt`. TLS needs the root, so that authority would admit nobody. */
+/**
+ * Throws if `ca.crt` has an intermediate authority without its root. TLS needs the root, and would reject every
+ * certificate from that authority.
+ */
 function checkRoots(authorities: Chain, shown: Chain): void {
   for (const authority of authorities) {
     const last = chainOf([authority, ...shown], authorities, systemClock.wallMillis()).at(-1)!;
@@ -115,11 +122,14 @@ function checkRoots(authorities: Chain, shown: Chain): void {
 const firstToEnd = (chain: Chain): X509Certificate =>
   chain.reduce((first, certificate) => (endOf(certificate) < endOf(first) ? certificate : first));
 
-/** Returns the reason if a certificate of the chain is expired or not valid yet, or null. `subject` names the first. */
+/**
+ * Returns the reason if a certificate of the chain has expired or is not valid yet; otherwise null. `subject` is what
+ * the reason calls the chain's first certificate.
+ */
 function whyNotNow(chain: Chain, subject: string, nowMillis: number): string | null {
   for (const [position, certificate] of chain.entries()) {
     const name = position === 0 ? subject : `the authority ${certificate.subject.replaceAll('\n', ', ')} of ${subject}`;
-    if (endOf(certificate) <= nowMillis) return `${name} has ended on ${certificate.validTo}`;
+    if (endOf(certificate) <= nowMillis) return `${name} expired on ${certificate.validTo}`;
     if (nowMillis < startOf(certificate))
       return `${name} is not valid before ${certificate.validFrom}; check the clock`;
   }
@@ -133,9 +143,9 @@ function whyNotNow(chain: Chain, subject: string, nowMillis: number): string | n
 function missingPurpose(chain: Chain, { role }: CertifiedName): string | null {
   const needed: (keyof typeof PURPOSES)[] =
     role === 'scribe' || role === 'worker' ? ['clientAuth', 'serverAuth'] : ['clientAuth'];
-  // Node puts the extended key usage in `keyUsage`, as numeric OIDs. A certificate without it serves any purpose.
-  // Deno puts the names of the plain key usage there instead, so we ignore those. The handshake still checks the
-  // purpose.
+  // Node.js puts the extended key usage in `keyUsage`, as numeric OIDs. A certificate without an extended key usage
+  // serves any purpose. Deno fills `keyUsage` with the names of the plain key usage instead, so entries that are not
+  // numeric are ignored. On Deno, only the handshake checks the purpose.
   const isMissing = (purpose: keyof typeof PURPOSES): boolean =>
     chain.some(({ keyUsage }) => keyUsage?.some((usage) => /^\d/.test(usage)) && !keyUsage.includes(PURPOSES[purpose]));
   return needed.find(isMissing) ?? null;
@@ -157,7 +167,7 @@ type Identified = Parameters<Credentials['identify']>[0];
 
 /** What is remembered about an open connection, so that its peer can be checked again later. */
 interface Guarded {
-  /** The certificates that the peer sent. They are kept, because Node returns them with their issuers only once. */
+  /** The certificates that the peer sent. They are kept, because Node.js reports the issuers only at the first call. */
   readonly shown: Chain;
   readonly isDialled: boolean;
   /** When the connection must be closed because a certificate expires, in milliseconds since 1970. */
@@ -172,7 +182,7 @@ export class Credentials {
   /** Where the files are read from. */
   readonly directory: string;
   readonly #log: Logger;
-  /** Alarms about these credentials. They are separate from a server's, because servers may share the credentials. */
+  /** Alarms about these credentials. They do not belong to one server, because several may share the credentials. */
   readonly #alarms: Alarms;
   #material: Material;
   readonly #stop: () => void;
@@ -234,7 +244,7 @@ export class Credentials {
     return endOf(firstToEnd(this.#material.chain));
   }
 
-  /** Whether a cluster is changing over to certificates, so that connections without TLS are allowed too. */
+  /** Whether connections without TLS are allowed too. That is the case while a cluster migrates to TLS. */
   get isOptional(): boolean {
     return this.#material.isOptional;
   }
@@ -250,7 +260,8 @@ export class Credentials {
   }
 
   /**
-   * Throws BAD_CERTIFICATE unless our certificate is valid and has the identity `server`, as other servers will demand.
+   * Throws BAD_CERTIFICATE unless our certificate is valid and has the identity `server`. Other servers would reject
+   * any other certificate.
    */
   checkServes(server: CertifiedName): void {
     const { chain } = this.#material;
@@ -260,7 +271,7 @@ export class Credentials {
       throw unusable(
         this.directory,
         `tls.crt is for ${role} ${id}; ` +
-          `\`scriptorium certificate ${server.role} ${server.id}\` makes one for this server`,
+          `run \`scriptorium certificate ${server.role} ${server.id}\` to make a certificate for this server`,
       );
     const why = this.#whyNot(chain);
     if (why !== null) throw unusable(this.directory, why);
@@ -276,15 +287,15 @@ export class Credentials {
    * Returns the identity in the peer's certificate, which the TLS handshake must already have verified. Throws
    * BAD_CERTIFICATE if the certificate is not valid for this cluster.
    *
-   * From then on the connection is watched. It is closed at once if the certificate is withdrawn, within two seconds if
-   * its authority is removed, and no later than when a certificate of its chain expires.
+   * From then on the connection is watched. It is closed immediately if the certificate is withdrawn, and within two
+   * seconds if its authority is removed. At the latest, it is closed when a certificate of its chain expires.
    */
   identify(
     socket: Duplex & Pick<TLSSocket, 'getPeerX509Certificate' | 'remoteAddress'>,
     side: 'dialled' | 'accepted',
     certificate = socket.getPeerX509Certificate(),
   ): CertifiedName {
-    if (certificate === undefined) throw bad('there is no certificate');
+    if (certificate === undefined) throw bad('the peer sent no certificate');
     const name = nameIn(certificate);
     const shown = shownWith(certificate);
     const chain = this.#chainOf(shown);
@@ -329,12 +340,13 @@ export class Credentials {
     this.#expiryTimer = null;
     const now = systemClock.wallMillis();
     for (const [socket, { endsMillis }] of this.#guarded)
-      if (endsMillis <= now) this.#end(socket, "the peer's certificate, or an authority of it, expires");
+      if (endsMillis <= now) this.#end(socket, "the peer's certificate, or one of its issuers, is expiring");
       else this.#scheduleExpiry(endsMillis);
   }
 
   /**
-   * Returns null if the holder of `shown[0]` is trusted as a signer, and otherwise the reason. Dates are not checked.
+   * Checks the certificate `shown[0]` with which code was signed (code-signature.ts). Returns null if it is trusted,
+   * and otherwise the reason. Dates are not checked.
    */
   whyNotSigner(shown: Chain): string | null {
     const chain = this.#chainOf(shown);
@@ -356,7 +368,7 @@ export class Credentials {
     const certificate = chain[0] as X509Certificate;
     const name = nameIn(certificate);
     const { authorities, revoked } = this.#material;
-    if (name === null) return 'the certificate names nobody; `scriptorium certificate` makes one that does';
+    if (name === null) return 'the certificate has no Scriptorium identity; make one with `scriptorium certificate`';
     const { clusterId, role, id } = name;
     if (clusterId !== this.name.clusterId) return `the certificate of ${role} ${id} is for the cluster ${clusterId}`;
     if (revoked.has(serialOf(certificate))) return `the certificate of ${role} ${id} was withdrawn`;
@@ -368,13 +380,15 @@ export class Credentials {
   async #readAgain(): Promise<void> {
     try {
       const material = await read(this.directory);
-      if (uriOf(material.name) !== uriOf(this.name)) throw bad(`tls.crt is for ${uriOf(material.name)} now`);
-      // Check our certificate only if it has changed. Even if it has expired, a new `revoked` or `ca.crt` must apply.
+      if (uriOf(material.name) !== uriOf(this.name))
+        throw bad(`the new tls.crt is for another identity, ${uriOf(material.name)}`);
+      // Check our own certificate only if it has changed. Otherwise its expiry would keep a new `revoked` or `ca.crt`
+      // from taking effect.
       if (material.settings.cert !== this.#material.settings.cert) checkUsable(this.directory, material);
       this.#material = material;
     } catch (error) {
       // The files may be half replaced. Keep using the old credentials until the new files are consistent.
-      this.#alarms.raise(UNUSABLE_FILE, 'changed certificates are not used', { cause: error });
+      this.#alarms.raise(UNUSABLE_FILE, 'the changed certificate files cannot be used', { cause: error });
       throw error;
     }
     this.#changed();
@@ -402,7 +416,7 @@ export class Credentials {
 
   #end(socket: Identified, why: string): void {
     if (socket.destroyed) return;
-    this.#log.warn({ remote: socket.remoteAddress, why }, 'a connection was ended');
+    this.#log.warn({ remote: socket.remoteAddress, why }, "a connection was ended because of the peer's certificate");
     socket.destroy();
   }
 }
@@ -422,7 +436,7 @@ function endOfConnection(chain: Chain): number {
 function checkUsable(directory: string, { chain, name }: Material): void {
   const why = whyNotNow(chain, 'tls.crt', systemClock.wallMillis());
   if (why !== null) {
-    const remedy = why.startsWith('tls.crt has ended') ? '; `scriptorium certificate renew` makes a new one' : '';
+    const remedy = why.startsWith('tls.crt expired') ? '; renew it with `scriptorium certificate renew`' : '';
     throw unusable(directory, why + remedy);
   }
   const purpose = missingPurpose(chain, name);
@@ -458,7 +472,7 @@ function materialOf(directory: string, { key, certificates, bundle }: Certificat
     if (!own.checkPrivateKey(createPrivateKey(key))) throw new Error('tls.key does not fit tls.crt');
     checkRoots(authorities, chain);
     const name = nameIn(own);
-    if (name === null) throw new Error('tls.crt names nobody; `scriptorium certificate` makes one that does');
+    if (name === null) throw new Error('tls.crt has no Scriptorium identity; make one with `scriptorium certificate`');
     // Re-encode the certificates: if two files were joined without a line break, OpenSSL silently reads only the first.
     const cert = chain.map(String).join('');
     const settings: SecureContextOptions = { key, cert, ca: authorities.map(String), minVersion: 'TLSv1.3' };

@@ -1,30 +1,30 @@
 /** Explains in plain words why a TLS connection failed. OpenSSL's own messages mostly point into its source code. */
 
 /**
- * The explanation for each error code. "Its certificate" means that of the other side. Callers that use a shared secret
- * replace the words "of an unknown authority", so keep those words.
+ * The explanation for each error code. "Its certificate" means the peer's certificate. Do not reword "of an unknown
+ * authority": callers that use a shared secret search for that phrase and replace it.
  */
 const REASONS: ReadonlyMap<string | undefined, string> = new Map([
   ['ERR_SSL_HTTP_REQUEST', 'the caller connected without TLS'],
-  ['ERR_SSL_WRONG_VERSION_NUMBER', 'the server has no certificates, and speaks no TLS'],
+  ['ERR_SSL_WRONG_VERSION_NUMBER', 'the server has no certificates, and does not use TLS'],
   ['ERR_SSL_PEER_DID_NOT_RETURN_A_CERTIFICATE', 'the caller has no certificate'],
-  ['ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED', 'the server wants a certificate'],
+  ['ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED', 'the server requires a certificate'],
   ['ERR_SSL_TLSV1_ALERT_UNKNOWN_CA', 'the other side does not know the authority of this certificate'],
-  ['ERR_SSL_SSLV3_ALERT_CERTIFICATE_EXPIRED', 'the other side says that this certificate has ended'],
+  ['ERR_SSL_SSLV3_ALERT_CERTIFICATE_EXPIRED', 'the other side says that this certificate has expired'],
   ['DEPTH_ZERO_SELF_SIGNED_CERT', 'its certificate is of an unknown authority'],
   ['SELF_SIGNED_CERT_IN_CHAIN', 'its certificate is of an unknown authority'],
   ['UNABLE_TO_VERIFY_LEAF_SIGNATURE', 'its certificate is of an unknown authority'],
   ['UNABLE_TO_GET_ISSUER_CERT_LOCALLY', 'its certificate is of an unknown authority'],
   ['UNABLE_TO_GET_ISSUER_CERT', 'its certificate is of an unknown authority'],
   ['CERT_SIGNATURE_FAILURE', 'its certificate is of an unknown authority'],
-  ['CERT_HAS_EXPIRED', 'its certificate, or an authority of it, has ended'],
-  ['CERT_NOT_YET_VALID', 'its certificate, or an authority of it, is not valid yet; check the clocks'],
+  ['CERT_HAS_EXPIRED', 'its certificate, or an authority in its chain, has expired'],
+  ['CERT_NOT_YET_VALID', 'its certificate, or an authority in its chain, is not valid yet; check the clocks'],
   ['INVALID_PURPOSE', 'its certificate lacks the extended key usage serverAuth or clientAuth'],
 ]);
 
 type TlsError = Pick<NodeJS.ErrnoException, 'code' | 'message'>;
 
-/** Node reports some errors of OpenSSL only as EPROTO. */
+/** Returns the error's code. Node.js reports some OpenSSL errors only as EPROTO, so their message is checked too. */
 const codeOf = ({ code, message }: TlsError): string | undefined =>
   code === 'EPROTO' && message.includes('wrong version number') ? 'ERR_SSL_WRONG_VERSION_NUMBER' : code;
 

@@ -66,7 +66,7 @@ export async function createAuthority(clusterId: string, days: number): Promise<
  * different versions would refuse each other.
  */
 export async function deriveAuthority(secret: Uint8Array): Promise<CertificateWithKey> {
-  // Derive 128 bits more than the curve's order has, so that the remainder is uniform (FIPS 186-5, A.2.1).
+  // Derive 384 bits for a 256-bit key, so that the reduction modulo the curve's order is unbiased (FIPS 186-5, A.2.1).
   const bits = Buffer.from(hkdfSync('sha256', secret, '', 'scriptorium: certificate authority 1', 48)).toString('hex');
   const scalar = Buffer.from(((BigInt(`0x${bits}`) % (P256_ORDER - 1n)) + 1n).toString(16).padStart(64, '0'), 'hex');
   const curve = createECDH('prime256v1');

@@ -1,9 +1,10 @@
 /**
  * A TLS connection whose session belongs to the C++ addon (native/link/tls.h). It is used for a connection that will
- * become a native link, which the addon reads and writes itself, because Node cannot hand its own TLS sessions over.
+ * become a native link, which the addon reads and writes itself. Node's `TLSSocket` cannot be used for that, because
+ * Node cannot hand a TLS session over to the addon.
  *
- * Until the addon takes the connection, this stream imitates a `TLSSocket`. The same code can thus check the peer, do
- * the WebSocket upgrade and explain failures for both kinds of connection.
+ * Until the addon takes over the connection, this stream imitates a `TLSSocket`. The same code can thus check the peer,
+ * do the WebSocket upgrade and explain failures for both kinds of connection.
  */
 import { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
@@ -20,7 +21,7 @@ export type SecureSocket = Duplex &
 
 const NOTHING = Buffer.alloc(0);
 
-/** Maps OpenSSL's certificate errors (`X509_V_ERR_…`) to Node's names for them, as far as explain.ts knows those. */
+/** Maps OpenSSL's certificate errors (`X509_V_ERR_…`) to Node's names. Lists only the errors that explain.ts knows. */
 const VERDICTS: ReadonlyMap<number, string> = new Map([
   [2, 'UNABLE_TO_GET_ISSUER_CERT'],
   [7, 'CERT_SIGNATURE_FAILURE'],
@@ -34,7 +35,8 @@ const VERDICTS: ReadonlyMap<number, string> = new Map([
 ]);
 
 /**
- * Caches the addon's TLS contexts, since parsing a key is slower than a handshake. Reloaded settings are a new object.
+ * Caches the addon's TLS contexts, since parsing a key is slower than a handshake. Reloading the certificates creates a
+ * new settings object, so the cache never returns an outdated context.
  */
 const contexts = new WeakMap<SecureContextOptions, object>();
 
@@ -54,9 +56,9 @@ function certificateOf(encoded: Buffer): X509Certificate {
 const failure = (code: string, message: string): Error => Object.assign(new Error(message), { code });
 
 /**
- * Emits `secureConnect` after the handshake. If the peer's certificate is invalid, the dialling side fails with an
- * error instead, but the accepting side must check `authorized` itself. The stream applies no back-pressure to its
- * input, so the reader must consume or discard all data.
+ * Emits `secureConnect` after the handshake. If the peer's certificate is invalid, a dialling socket emits an error
+ * instead. An accepting socket emits `secureConnect` even then, so its user must check `authorized`. The stream applies
+ * no back-pressure to its input, so the reader must consume or discard all data.
  */
 export class NativeTlsSocket extends Duplex implements SecureSocket {
   /** The underlying TCP socket. */
@@ -132,10 +134,10 @@ export class NativeTlsSocket extends Duplex implements SecureSocket {
   #exchange(arrived: Buffer, toSend: Buffer): void {
     if (this.#session === undefined || this.destroyed) return;
     const { plain, encrypted, isEstablished, isEnded, failure: reason } = this.#session.exchange(arrived, toSend);
-    // We write little before the takeover. So a full queue means that the peer provokes TLS replies and never reads
-    // them.
+    // Little is written before the addon takes over the connection. So a full write queue means that the peer keeps
+    // provoking TLS replies and never reads them.
     if (encrypted !== null && this.below.writableNeedDrain)
-      this.destroy(failure('ECONNRESET', 'the peer does not read'));
+      this.destroy(failure('ECONNRESET', 'the peer does not read what is sent to it'));
     else if (encrypted !== null && this.below.writable) this.below.write(encrypted);
     if (reason !== null) this.destroy(failure(`ERR_SSL_${reason.toUpperCase().replace(/\W/g, '_')}`, reason));
     if (isEstablished && !this.#isEstablished && !this.destroyed) this.#established(this.#session);

@@ -12,7 +12,7 @@ import type { CertifiedName } from './certified-name.ts';
 import { type CertificateFiles, Credentials } from './credentials.ts';
 import type { CertificateRequest, CertificateWithKey } from './issue.ts';
 
-/** A password would be too weak: anybody who has seen a certificate can test guesses of the secret offline. */
+/** The minimum length of a secret. A password is too weak, because anyone with a certificate can guess offline. */
 const MIN_BYTES = 32;
 /**
  * The lifetime of a certificate. It is long, because a link is closed when its certificate expires. A short lifetime
@@ -20,7 +20,7 @@ const MIN_BYTES = 32;
  */
 const DAYS = 365;
 const RENEW_MILLIS = 24 * 3600 * 1000;
-/** The interval between checks whether a renewal is due. One long timer would be wrong if the wall clock jumps. */
+/** How often to check whether a renewal is due. One long timer would fire at the wrong time if the wall clock jumps. */
 const CHECK_MILLIS = 60_000;
 
 interface OwnSecurity extends Security {
@@ -29,7 +29,7 @@ interface OwnSecurity extends Security {
 
 export class Secret {
   readonly #authority: CertificateWithKey;
-  /** For each certificate that is being renewed, the function that cancels its timer. Null after `close`. */
+  /** For each certificate that is renewed daily, the function that cancels its timer. Null after `close`. */
   #renewals: Map<Credentials, () => void> | null = new Map();
 
   private constructor(authority: CertificateWithKey) {
@@ -42,12 +42,12 @@ export class Secret {
    */
   static async from(given: string | Uint8Array, subject = 'secret: it'): Promise<Secret> {
     const bad = (why: string) =>
-      new ScriptoriumError('BAD_OPTION', `${subject} ${why}; \`openssl rand -hex 32\` makes a secret`);
+      new ScriptoriumError('BAD_OPTION', `${subject} ${why}; run \`openssl rand -hex 32\` to make a secret`);
     if (typeof given !== 'string' && !isUint8Array(given)) throw bad('is neither a string nor bytes');
     const text = Buffer.from(given).toString('latin1');
     // Measure text after trimming, but binary data before: 32 random bytes may happen to end in white space.
     const { length } = /^[\s -~]*$/.test(text) ? text.trim() : text;
-    if (length < MIN_BYTES) throw bad(`has ${length} bytes, and ${MIN_BYTES} are needed`);
+    if (length < MIN_BYTES) throw bad(`has ${length} bytes, but must have at least ${MIN_BYTES}`);
     const { deriveAuthority } = await import('./issue.ts');
     return new Secret(await deriveAuthority(Buffer.from(text.trim(), 'latin1')));
   }
@@ -59,7 +59,7 @@ export class Secret {
     return await Secret.from(bytes, `--secret-file: ${path}`);
   }
 
-  /** Ends the renewal of all certificates. */
+  /** Stops renewing all certificates. */
   close(): void {
     for (const cancel of this.#renewals?.values() ?? []) cancel();
     this.#renewals = null;

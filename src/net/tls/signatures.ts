@@ -1,4 +1,4 @@
-/** Parses certificates and lists of withdrawn certificates, and checks which authority has signed a certificate. */
+/** Parses certificates and lists of revoked certificates, and checks which authority has signed a certificate. */
 import { X509Certificate } from 'node:crypto';
 
 /** Returns all certificates in PEM text. Other text between them is ignored. Throws if a certificate is malformed. */
@@ -12,7 +12,10 @@ export const isSignedBy = (certificate: X509Certificate, authority: X509Certific
 
 export const serialOf = ({ serialNumber }: X509Certificate): string => normalSerial(serialNumber);
 
-/** Parses the file `revoked`: one serial number per line, and comments after `#`. The format matches `serialOf`. */
+/**
+ * Parses the file `revoked`, which has one serial number per line, and comments after `#`. Returns the numbers in the
+ * same form as `serialOf`.
+ */
 export const serialsIn = (revoked: string): ReadonlySet<string> =>
   new Set(revoked.split('\n').map((line) => normalSerial(line.replace(/#.*/, '').trim())));
 

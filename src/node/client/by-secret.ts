@@ -21,8 +21,8 @@ import type { LeaderFinderOptions } from './leader-finder.ts';
 export type ClientSecurity = OpenedSecurity & Pick<LeaderFinderOptions, 'beforeDial'>;
 
 /**
- * Derives the client's credentials from the secret `given`. `wanted` is the expected cluster id. Without it, the client
- * uses the first cluster that answers, and no other afterwards. Rejects with BAD_OPTION.
+ * Derives the client's credentials from the secret `given`. `wanted` is the expected cluster id. If it is omitted, the
+ * client accepts the first cluster that answers, and from then on only that cluster. Rejects with BAD_OPTION.
  */
 export async function openSecret(given: string | Uint8Array, wanted = ANY_CLUSTER): Promise<ClientSecurity> {
   const secret = await Secret.from(given);
@@ -53,7 +53,7 @@ async function clusterAt(address: string, credentials: Credentials, signal: Abor
   try {
     await once(socket, 'secureConnect', { signal });
     const name = nameIn(socket.getPeerX509Certificate()!);
-    if (name?.role !== 'worker' || name.clusterId === ANY_CLUSTER) throw new Error('no worker is there');
+    if (name?.role !== 'worker' || name.clusterId === ANY_CLUSTER) throw new Error('the server there is not a worker');
     return name.clusterId;
   } catch (cause) {
     const code = isAboutCertificates(cause as Error) ? 'BAD_CERTIFICATE' : 'UNREACHABLE';

@@ -26,13 +26,13 @@ const LONGEST_PAUSE_MILLIS = 25;
 const REDIRECTS = 2;
 
 /**
- * Computes the pause before a retry. The pause grows with each round of refusals, so that clients do not flood the
+ * Computes the pause before a retry. The pause doubles while attempts keep failing, so that clients do not flood the
  * cluster.
  */
 export class Backoff {
   readonly #clock: Pick<Clock, 'now'>;
   #pauseMillis = 0;
-  /** Failures before this time count as one round, because a lost connection fails many calls at once. */
+  /** Failures before this time do not double the pause again, because one lost connection fails many calls together. */
   #roundEndsAt = Number.NEGATIVE_INFINITY;
   #redirects = 0;
   #isRedirected = false;
@@ -41,7 +41,7 @@ export class Backoff {
     this.#clock = clock;
   }
 
-  /** Records that a worker has named the leader. The next retry then needs no pause, up to REDIRECTS times in a row. */
+  /** Records a redirect to the leader. The next retry then needs no pause, up to REDIRECTS times in a row. */
   redirected(): void {
     this.#redirects += 1;
     this.#isRedirected = this.#redirects <= REDIRECTS;
@@ -70,7 +70,10 @@ export class Backoff {
 
 let resolveNewest: (value: unknown) => void;
 let rejectNewest: (error: unknown) => void;
-/** All calls pass this function to `new Promise`. One function per call would double the time to create a promise. */
+/**
+ * The executor that every call passes to `new Promise`. It saves `resolve` and `reject` for the constructor of `Call`.
+ * Allocating a new closure for each call would double the time to create a promise.
+ */
 const keepSettlers = (resolve: (value: never) => void, reject: (error: unknown) => void): void => {
   resolveNewest = resolve as (value: unknown) => void;
   rejectNewest = reject;
@@ -85,9 +88,9 @@ export class Call<T> {
   deadlineAt = 0;
   /** True if the commands are to be appended even if the leader's memory is full. */
   evenIfFull = false;
-  /** True for a benchmark's load, which no state machine sees. It needs no session, because duplicates do no harm. */
+  /** True for a benchmark's call that no state machine sees. It needs no session, because duplicates do no harm. */
   isSynthetic = false;
-  /** True if the latest attempt was sent and may change something. */
+  /** True if the latest attempt has been sent, and could change the state. */
   sent = false;
   #ended: (() => void) | null = null;
   /** True if an earlier attempt was sent and never answered, so that it may have taken effect. */
@@ -100,7 +103,7 @@ export class Call<T> {
   readonly #reject = rejectNewest;
   #ignoreSignal: (() => void) | undefined;
   #settled = false;
-  /** The error of the last failed attempt. It explains a missed deadline to the caller. */
+  /** The error of the last failed attempt. If the call misses its deadline, this error is reported as the reason. */
   #refusal: ScriptoriumError | null = null;
   /** The call that this call waits for; see `waitFor`. */
   #awaited: Call<never> | null = null;
@@ -111,7 +114,7 @@ export class Call<T> {
     this.#convert = convert;
   }
 
-  /** Applies the caller's deadline and abort signal. Throws DEADLINE_BEFORE_SEND. */
+  /** Applies the caller's deadline and abort signal. Throws DEADLINE_BEFORE_SEND if either has already triggered. */
   expect({ deadlineMillis = DEFAULT_DEADLINE_MILLIS, signal, evenIfFull = false }: ProposeOptions): void {
     if (deadlineMillis === 0 || signal?.aborted === true) {
       const message = 'the deadline had passed, or the call was aborted, before anything was sent';
@@ -148,7 +151,10 @@ export class Call<T> {
     return this.sent || this.#isInDoubt;
   }
 
-  /** Give the call a number in a session. It can then be sent again even if it may have taken effect. */
+  /**
+   * Gives the call a sequence number in a session. Workers execute each number only once, so the call can then be sent
+   * again even if it may have taken effect.
+   */
   assignNumber(session: Session): void {
     assert(this.#session === null, 'a call keeps its first number, so that a retry cannot be applied twice');
     this.#session = session;
@@ -156,15 +162,15 @@ export class Call<T> {
   }
 
   /**
-   * Records that this call waits for `other`, which opens the session. If this call misses its deadline, it reports the
-   * error that has held up `other`, such as NO_QUORUM.
+   * Records that this call waits for `other`, the call that opens the session. If this call misses its deadline, it
+   * reports the error that has delayed `other`, such as NO_QUORUM.
    */
   waitFor(other: Call<never>): void {
     this.#refusal ??= this.#awaited === null ? null : this.#awaited.#refusal;
     this.#awaited = other;
   }
 
-  /** The session header for the `count` commands of a numbered call. */
+  /** Returns the session header for this call's `count` commands, or null if the call has no sequence number. */
   sessionHeader(count: number): SessionHeader | null {
     return this.#session?.header(this.#sequence, count) ?? null;
   }
@@ -188,15 +194,15 @@ export class Call<T> {
 
   reject(error: unknown): void {
     if (!this.#end()) return;
-    // A call that may have taken effect earlier must not be reported as not executed.
+    // If an earlier attempt may have taken effect, the call must not be reported as not executed.
     const isWrong = this.#isInDoubt && isScriptoriumError(error) && error.outcome === 'not-executed';
     this.#reject(isWrong ? inDoubt(error) : error);
   }
 
   /**
    * Handles a failed attempt: calls `again` after `pauseMillis` if a retry is safe and may help, and otherwise rejects
-   * the call. A retry is safe if the attempt had no effect. After a lost answer, it is safe if the call has a number in
-   * a session, or is synthetic.
+   * the call. A retry is safe if the attempt had no effect. If the attempt's answer was lost, a retry is safe only if
+   * the call has a sequence number in a session, or is synthetic.
    */
   retry(error: unknown, pauseMillis: number, again: () => void): void {
     if (this.#settled) return;
@@ -219,7 +225,7 @@ export class Call<T> {
   #expired(): void {
     if (this.#session !== null) this.#session.isExpired = true;
     const outcome = this.#isInDoubt ? 'unknown' : 'not-executed';
-    const effect = this.#isInDoubt ? 'the command may have taken effect' : 'the command was not executed: call again';
+    const effect = this.#isInDoubt ? 'the command may have taken effect' : 'the command was not executed, so retry it';
     this.#reject(
       new ScriptoriumError('SESSION_EXPIRED', `the workers have forgotten this client's session; ${effect}`, {
         outcome,
@@ -227,9 +233,9 @@ export class Call<T> {
     );
   }
 
-  /** End the call without an answer. The outcome is `unknown` if the call may take effect, else `not-executed`. */
+  /** Rejects a call that got no answer. The outcome is `unknown` if the call may take effect, else `not-executed`. */
   giveUp(why: string, sentCode: 'ABORTED' | 'DEADLINE_EXCEEDED', cause?: unknown): void {
-    // If no quorum was reachable or the log is halted, say so: the user then knows why the deadline was missed.
+    // If no quorum was reachable or the worker is halted, report that error, because it explains the missed deadline.
     const { mayTakeEffect } = this;
     const refusal = this.#refusal ?? (this.#awaited === null ? null : this.#awaited.#refusal);
     if (
@@ -266,7 +272,7 @@ export class Call<T> {
 }
 
 export class Calls {
-  /** The ends of the linked list of open calls. A Set would take more time than all the rest of a call. */
+  /** The ends of the linked list of open calls. Keeping them in a Set would cost more than all their other work. */
   #first: Call<never> | null = null;
   #last: Call<never> | null = null;
   #cancelSweep: (() => void) | null = null;
@@ -304,7 +310,8 @@ export class Calls {
     else call.previous.next = call.next;
     if (call.next === null) this.#last = call.previous;
     else call.next.previous = call.previous;
-    // An ended call must not point to newer calls: in V8's old generation, it would keep them alive through scavenges.
+    // Unlink the call completely. If it has reached V8's old generation, its pointers would keep newer calls alive
+    // through minor garbage collections.
     call.previous = null;
     call.next = null;
   }
@@ -318,7 +325,7 @@ export class Calls {
     }
   }
 
-  /** Reject every open call with CLOSED, because no answer can arrive any more. */
+  /** Rejects every open call with CLOSED. Call this when no more answers can arrive. */
   rejectAll(why: string): void {
     this.#each((call) => {
       const outcome = call.mayTakeEffect ? 'unknown' : 'not-executed';
@@ -328,11 +335,11 @@ export class Calls {
     this.#cancelSweep = null;
   }
 
-  /** Schedule the next deadline check. Answers that have arrived are processed first, so their calls do not expire. */
+  /** Schedules the next deadline check. Answers that have arrived are processed first, so their calls do not expire. */
   #sweepLater(): void {
     this.#cancelSweep = systemClock.setTimer(SWEEP_MILLIS, () => {
-      // Take the time now, not in the sweep. A handler may block the event loop in between, and calls whose answers
-      // arrive during that time must not expire.
+      // Read the clock now, not in the sweep. A callback may block the event loop before the sweep runs, and a call
+      // whose answer arrives during that time must not expire.
       const now = systemClock.now();
       this.#cancelSweep = systemClock.soon(() => this.#sweep(now));
     });
@@ -350,7 +357,10 @@ export class Calls {
 const isLostAnswer = (error: ScriptoriumError | null): boolean =>
   error?.code === 'CONNECTION_LOST' || error?.code === 'LEADERSHIP_LOST';
 
-/** Whether a later attempt may succeed. STATE_MACHINE_FAILED is final: a retry could crash other workers. */
+/**
+ * Whether a later attempt may succeed after `error`. STATE_MACHINE_FAILED is never retried, because the same call could
+ * crash other workers too.
+ */
 export const mayPass = (error: unknown): boolean =>
   isScriptoriumError(error) && (error.retriable || isLostAnswer(error)) && error.code !== 'STATE_MACHINE_FAILED';
 

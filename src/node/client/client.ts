@@ -64,7 +64,8 @@ export interface ClientOptions {
   /** Nodes or workers to contact first, as `host:port`; at least one. The client finds the leader from any of them. */
   readonly workers: readonly string[];
   /**
-   * Learn up to 32 other workers, in case all of `workers` are gone. If false, the client learns only the leader.
+   * Whether to learn the addresses of up to 32 more workers, for use when all of `workers` are gone. If false, the
+   * client learns only the leader's address.
    * @defaultValue true
    */
   readonly discover?: boolean;
@@ -75,8 +76,8 @@ export interface ClientOptions {
    */
   readonly responseTimeoutMillis?: number;
   /**
-   * Cluster id, 32 lower-case hex digits. Workers of other clusters are refused, also those of a cluster that was
-   * restored from a backup of this one: calls then reject with WRONG_CLUSTER.
+   * Cluster id, 32 lower-case hex digits. The client refuses workers of any other cluster, and calls then reject with
+   * WRONG_CLUSTER. A cluster that was restored from a backup counts as a different cluster.
    * @defaultValue the cluster that answers first
    */
   readonly clusterId?: string;
@@ -87,8 +88,8 @@ export interface ClientOptions {
   readonly tls?: string | undefined;
   /**
    * An alternative to `tls`: the `secret` of the nodes, from which the client makes its own certificate. The secret
-   * gives full control of the cluster. Give a less trusted program a certificate from `scriptorium certificate
-   * from-secret`.
+   * gives full control of the cluster. For a less trusted program, issue a certificate with
+   * `scriptorium certificate from-secret` and use `tls`.
    */
   readonly secret?: string | Uint8Array | undefined;
   /**
@@ -124,7 +125,7 @@ const checkOptions = optionsCheck<ClientOptions>({
   ),
   clusterId: CLUSTER_ID,
   tls: TLS,
-  secret: ANYTHING, // checked elsewhere, because the error of a rule would show the secret
+  secret: ANYTHING, // `Secret.from` validates it, because an error from a rule here would print the secret
   zone: ZONE,
 });
 
@@ -150,8 +151,9 @@ export class Client implements LogService {
   readonly #tokenReader: TokenReader;
   readonly #releaseSecurity: () => void;
   readonly #backoff = new Backoff();
-  /** These collect calls into frames, whatever their deadlines and signals. Synthetic load needs separate frames. */
+  /** The batchers that collect calls into frames. Calls with different deadlines and signals can share a frame. */
   readonly #commandFrames = this.#frameBatcher();
+  /** Synthetic load cannot share a frame with commands. */
   readonly #syntheticFrames = this.#frameBatcher();
   #closed = false;
 
@@ -235,7 +237,7 @@ export class Client implements LogService {
   }
 
   /**
-   * Resolves when a quorum has answered and this client's session is open. If it already is, resolves at once.
+   * Resolves when a quorum has answered and this client's session is open, or immediately if it is open already.
    * @example await client.ready({ deadlineMillis: 30_000 });
    * @throws NO_QUORUM or DEADLINE_BEFORE_SEND at the deadline; BAD_OPTION, CLOSED.
    */
@@ -332,7 +334,7 @@ export class Client implements LogService {
   }
 
   /**
-   * Closes the client after all requests that were already sent are answered. All other calls are refused.
+   * Closes the client once all requests that were already sent are answered. Refuses new calls immediately.
    * @internal
    */
   closeWhenIdle(): void {
@@ -369,7 +371,7 @@ export class Client implements LogService {
     if (gathered.every(({ call }) => call.settled)) return;
     try {
       const connection = await this.#finder.connection();
-      // Do not send the commands of a call that has already ended: its caller was told that nothing was executed.
+      // Skip calls that have already settled. Their callers have received an error that says "not executed".
       const frame = gathered.filter(({ call }) => !call.settled);
       if (frame.length === 0) return;
       const memory = framePool.take(frame.reduce((bytes, { commands }) => bytes + commands.bytes, PROPOSAL_HEAD_BYTES));
@@ -392,7 +394,10 @@ export class Client implements LogService {
     }
   }
 
-  /** Send a request, and retry it if the worker refuses it. With `at-will`, retry also if the answer was lost. */
+  /**
+   * Sends a request, and retries it if the worker refuses it. If `repeats` is `at-will`, the request is safe to repeat,
+   * so it is also retried if its answer was lost.
+   */
   async #ask(
     options: CallOptions,
     repeats: 'at-will' | 'once',
@@ -420,7 +425,8 @@ export class Client implements LogService {
 
   /**
    * Sends one request and returns its answer, or throws the worker's refusal. The calls in `frame` are marked as sent
-   * unless the worker answers that it has not executed them. Switches to another worker if the refusal calls for that.
+   * unless the worker answers that it has not executed them. After a refusal in WRONG_WORKER_CODES, the client switches
+   * to another worker.
    */
   async #exchange(
     connection: Connection,
@@ -503,13 +509,13 @@ function resultsOf(frame: readonly Outgoing[], results: Uint8Array): Uint8Array[
 }
 
 const mismatch = (asked: string, answer: Answer): ScriptoriumError =>
-  new ScriptoriumError('BAD_FRAME', `${asked} was answered with ${answer.kind}`, { outcome: 'unknown' });
+  new ScriptoriumError('BAD_FRAME', `unexpected reply to ${asked}: ${answer.kind}`, { outcome: 'unknown' });
 
 /** While the client reads, it checks this often that its nearby worker is still ready. */
 const CHECK_MILLIS = 3000;
 /**
- * The pause between searches for a nearby worker doubles within these bounds. It starts short because a new client soon
- * learns of more workers. It grows because a zone may have no worker for a long time.
+ * The pause between searches for a nearby worker doubles after each failed search, within these bounds. It starts short
+ * because a new client soon learns of more workers. It grows because a zone may have no worker for a long time.
  */
 const FIRST_PAUSE_MILLIS = 100;
 const MAX_PAUSE_MILLIS = 30_000;
@@ -518,7 +524,7 @@ interface NearWorkerOptions {
   readonly zone: string;
   readonly access: Access;
   readonly responseTimeoutMillis: number;
-  /** The workers that the client knows by now. */
+  /** Returns the addresses of the workers that the client currently knows. */
   addresses(): readonly string[];
 }
 

@@ -16,7 +16,7 @@ export function checkCommand(command: Uint8Array): void {
   checkBytes('a command', command);
   const { length } = command;
   if (length > MAX_ENTRY_BYTES)
-    throw new ScriptoriumError('TOO_LARGE', `a command has ${length} bytes, the bound is ${MAX_ENTRY_BYTES}; split it`);
+    throw new ScriptoriumError('TOO_LARGE', `a command has ${length} bytes; the limit is ${MAX_ENTRY_BYTES}; split it`);
 }
 
 /** Throws BAD_OPTION if the value is empty or is not a Uint8Array, and TOO_LARGE if it exceeds the size limit. */
@@ -27,14 +27,14 @@ export function checkOutOfLineValue(value: unknown): asserts value is Uint8Array
   if (length > MAX_OUT_OF_LINE_BYTES)
     throw new ScriptoriumError(
       'TOO_LARGE',
-      `an out-of-line value has ${length} bytes, the bound is ${MAX_OUT_OF_LINE_BYTES}; split it`,
+      `an out-of-line value has ${length} bytes; the limit is ${MAX_OUT_OF_LINE_BYTES}; split it`,
     );
 }
 
 /** Checks the commands of a call and returns their encoded size in bytes. Throws BAD_OPTION or TOO_LARGE. */
 export function checkCommands(commands: readonly Uint8Array[]): number {
   if (!Array.isArray(commands) || commands.length === 0)
-    throw new ScriptoriumError('BAD_OPTION', 'a batch needs at least one command, in an array');
+    throw new ScriptoriumError('BAD_OPTION', 'a batch must be an array of at least one command');
   let bytes = SESSION_HEADER_BYTES;
   for (const command of commands) {
     checkCommand(command);
@@ -43,7 +43,7 @@ export function checkCommands(commands: readonly Uint8Array[]): number {
   if (bytes > MAX_SECTION_BYTES) {
     throw new ScriptoriumError(
       'TOO_LARGE',
-      `a batch takes ${bytes} bytes, the bound is ${MAX_SECTION_BYTES}; split it`,
+      `a batch takes ${bytes} bytes; the limit is ${MAX_SECTION_BYTES}; split it`,
     );
   }
   return bytes;
@@ -54,7 +54,7 @@ export function checkQuery(query: Uint8Array): void {
   checkBytes('a query', query);
   const { length } = query;
   if (length > MAX_QUERY_BYTES)
-    throw new ScriptoriumError('TOO_LARGE', `a query has ${length} bytes, the bound is ${MAX_QUERY_BYTES}`);
+    throw new ScriptoriumError('TOO_LARGE', `a query has ${length} bytes; the limit is ${MAX_QUERY_BYTES}`);
 }
 
 const checkChangeNames = optionsCheck({
@@ -72,7 +72,7 @@ export function checkChange(change: MembershipChange): void {
     decodeRequest(encodeRequest({ kind: 'changeMembers', request: 1, change }));
   } catch (cause) {
     const rule =
-      'a change is { kind: add | remove | replace | quorums | archive } with the scribeId, member, quorums or archive that go with it';
+      'a change must be { kind: add | remove | replace | quorums | archive } with the scribeId, member, quorums or archive that its kind needs';
     throw new ScriptoriumError('BAD_OPTION', `${rule}: ${(cause as Error).message}`, { cause });
   }
 }
@@ -83,7 +83,7 @@ export function checkBytes(what: string, value: unknown): void {
   if (types.isUint8Array(value)) throw new ScriptoriumError('BAD_OPTION', `the buffer of ${what} is detached`);
   throw new ScriptoriumError(
     'BAD_OPTION',
-    `${what} is a Uint8Array, such as Buffer.from(text); it was given as ${kindOf(value)}`,
+    `${what} must be a Uint8Array, such as Buffer.from(text); got ${kindOf(value)}`,
   );
 }
 

@@ -1,7 +1,7 @@
 /**
- * Holds a copy of the commands of one call, in the format in which they are sent: each command as a u32 length and its
- * bytes. The copy is made when the commands are proposed, so the caller may reuse its buffers at once. It is kept until
- * the call ends, so that a retry can send it again. The memory comes from a pool, and `release` returns it.
+ * Holds a client's copy of the commands of one call, in the format in which they are sent: each command as a u32 length
+ * and its bytes. The copy is made when the commands are proposed, so the caller may reuse its buffers immediately. The
+ * copy is kept until the call ends, so that a retry can send it again. `release` then returns its memory to a pool.
  */
 import { BufferPool } from '../../base/buffer-pool.ts';
 import { assert } from '../../core/assert.ts';
@@ -46,7 +46,7 @@ export class EncodedCommands {
 
   /** Checks and copies `commands`. Throws BAD_OPTION or TOO_LARGE. */
   static of(given: readonly Uint8Array[]): EncodedCommands {
-    // Read the caller's array only once. With a getter or an iterator of its own, it could differ the second time.
+    // Read the caller's array only once. If it has getters or a custom iterator, a second read could differ.
     const commands: readonly Uint8Array[] = Array.isArray(given) ? [...given] : [];
     const encoded = new EncodedCommands(checkCommands(commands) - SESSION_HEADER_BYTES);
     for (const command of commands) encoded.add(command);
@@ -54,8 +54,8 @@ export class EncodedCommands {
   }
 
   /**
-   * Copies commands that the caller has already encoded. Throws BAD_OPTION or TOO_LARGE. It validates the copy and not
-   * the original, because another thread could change the original if that is in shared memory.
+   * Copies commands that the caller has already encoded. Throws BAD_OPTION or TOO_LARGE. The copy is validated rather
+   * than the original, because the original may be in shared memory, where another thread could still change it.
    */
   static ofEncoded(records: Uint8Array): EncodedCommands {
     checkEncodedSize(records, MAX_SECTION_BYTES - SESSION_HEADER_BYTES);
@@ -66,7 +66,7 @@ export class EncodedCommands {
     return encoded;
   }
 
-  /** Size in a frame or batch, with the session header. */
+  /** The number of bytes that the commands take in a frame or batch, including the session header. */
   get bytes(): number {
     return SESSION_HEADER_BYTES + this.#end;
   }

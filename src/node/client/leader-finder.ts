@@ -2,8 +2,8 @@
  * Keeps a client connected to the leader. The client connects to any worker that it knows. A worker that does not lead
  * refuses the request and names the leader if it can, and the client then moves to that leader or to the next worker.
  *
- * `LeaderFinder` uses four helpers in this file. `firstToAnswer` dials several workers so that one that hangs costs
- * little time. `KnownWorkers` remembers addresses. `StandbyConnections` keeps spare connections open for a fast
+ * `LeaderFinder` uses four helpers in this file. `firstToAnswer` dials several workers, so that a hung worker causes
+ * little delay. `KnownWorkers` remembers addresses. `StandbyConnections` keeps spare connections open for a fast
  * failover. `RelayFallback` sends requests through another worker if the leader cannot be reached directly.
  */
 
@@ -27,7 +27,10 @@ const DIAL_ROUND_TRIPS = 4;
 
 export interface LeaderFinderOptions extends Omit<ConnectionOptions, 'address' | 'toldOfWorkers' | keyof Access> {
   readonly access: Access;
-  /** True: learn the addresses of other workers. False: fail sooner, so that the caller can try newer addresses. */
+  /**
+   * If true, the client learns the addresses of other workers. If false, it uses only the given addresses, and gives up
+   * on them sooner, so that the application can try newer addresses.
+   */
   readonly discover: boolean;
   /** Runs before each attempt to connect. If it rejects, the attempt fails with that error. */
   readonly beforeDial?: ((address: string, signal: AbortSignal) => Promise<void>) | undefined;
@@ -120,10 +123,11 @@ export class LeaderFinder {
 
   /**
    * Chooses the error to report when no worker could be reached. A refusal, such as a wrong certificate or cluster, is
-   * final and ends the call. UNREACHABLE leads to a retry. So a refusal is reported as UNREACHABLE if it may be
-   * temporary:
-   * - Not all addresses in the options have refused. One address may have been taken over by another server.
-   * - The certificates have worked before, so they may just be in the middle of a replacement.
+   * final and ends the call. UNREACHABLE leads to a retry. So a refusal is reported as UNREACHABLE in these cases, in
+   * which it may be temporary:
+   * - Only some addresses in the options have refused. Unrelated servers may have taken over those addresses.
+   * - A certificate was refused, but this client has connected before. The certificates may be in the middle of a
+   *   rotation.
    * - This client is a worker that forwards commands, and may soon learn of another leader.
    */
   #explain(error: unknown): unknown {
@@ -186,7 +190,9 @@ export class LeaderFinder {
     this.#standbys.close();
   }
 
-  /** Return a connection to a worker. A standby connection must answer a ping first, because the worker may hang. */
+  /**
+   * Returns a connection to a worker. A standby connection must answer a ping first, because the worker may be hung.
+   */
   async #reach(address: string, signal: AbortSignal): Promise<Connection> {
     const standby = this.#standbys.take(address);
     if (standby === undefined) return await this.#open(address, signal);
@@ -223,7 +229,8 @@ export class LeaderFinder {
     connection.onClosed(() => {
       if (connection === this.#connected) {
         this.#lost(address);
-        // Perhaps only the connection has ended. If the worker answers a new one, the client need not avoid it.
+        // The worker may be healthy even though the connection ended. If it accepts a new one, stop avoiding the
+        // worker.
         if (this.#target !== address) this.#standbys.dialNow(address);
       }
       this.#standbys.ended(connection);
@@ -276,7 +283,7 @@ interface Timeouts {
 }
 
 /**
- * Dials addresses a few milliseconds apart (Happy Eyeballs), so that a server that hangs costs no time. Resolves with
+ * Dials addresses a few milliseconds apart (Happy Eyeballs), so that a hung server causes little delay. Resolves with
  * the first connection that opens, and passes later ones to `late`. Rejects if all attempts fail.
  */
 export function firstToAnswer<T>(
@@ -326,7 +333,8 @@ export function firstToAnswer<T>(
 const MAX_LEARNED = 32;
 
 /**
- * The addresses of workers: those in the client's options, and others that it has learned in case those are all gone.
+ * The addresses of workers: those in the client's options, and those that the client has learned since. The learned
+ * addresses keep the client working after all workers in its options are gone.
  */
 export class KnownWorkers {
   readonly #first: readonly string[];
@@ -364,7 +372,8 @@ const STANDBY_PAUSE_MILLIS = 1_000;
 type Open = (address: string, signal: AbortSignal) => Promise<Connection>;
 
 /**
- * Standby connections of a client: any worker may lead next, and opening a connection takes longer than an election.
+ * Keeps idle connections open to workers that do not lead. Any of them may lead next, and opening a connection takes
+ * longer than an election.
  */
 class StandbyConnections {
   readonly #known: KnownWorkers;
@@ -389,7 +398,7 @@ class StandbyConnections {
     return standby;
   }
 
-  /** Keep a connection for later use. If enough are kept already, close this one once its requests are answered. */
+  /** Keeps a connection for later use. If enough are kept already, closes it once its requests are answered. */
   put(connection: Connection): void {
     const { address } = connection;
     const wanted = !this.#closed && connection.isOpen && this.#known.addresses.includes(address);
@@ -403,7 +412,7 @@ class StandbyConnections {
     this.#openLater(STANDBY_PAUSE_MILLIS * (0.5 + random()));
   }
 
-  /** Open standby connections to workers other than `used`. Call this again when new workers become known. */
+  /** Opens standby connections to workers other than `used`. Call this again when new workers become known. */
   openBeside(used: string): void {
     this.#used = used;
     this.#turn = 0;
@@ -412,7 +421,7 @@ class StandbyConnections {
     this.#openLater(FIRST_STANDBY_MILLIS);
   }
 
-  /** Try at once to open a standby connection to this worker. */
+  /** Immediately tries to open a standby connection to this worker. */
   dialNow(address: string): void {
     if (!this.#closed && !this.#dialling.has(address)) void this.#dial(address);
   }
@@ -475,7 +484,8 @@ class StandbyConnections {
 }
 
 /**
- * An address such as a load balancer's may lead to several workers. It is dialled again after refusals for this long.
+ * An address such as a load balancer's may lead to several workers. If the worker behind it has been refusing requests
+ * for this long, the client dials the address again, in the hope of reaching another worker.
  */
 const REDIAL_MILLIS = 1_000;
 
@@ -496,7 +506,8 @@ class RelayFallback {
   }
 
   /**
-   * Records that `address` has answered. Ends the relaying on connection `used` unless its leader is still unreachable.
+   * Records that `address` has answered. If the worker on connection `used` relays to a leader that no longer counts as
+   * unreachable, asks that worker to stop relaying.
    */
   reached(address: string, used: Connection | null): void {
     if (address === this.#unreached) this.#unreached = null;

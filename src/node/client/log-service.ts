@@ -7,9 +7,9 @@ export type { CallOptions, ProposeOptions };
 /** Options of `propose`. */
 export interface OutOfLineOptions extends ProposeOptions {
   /**
-   * 1 byte to 17 MiB that the scribes store beside the command, and that the state machine never sees. Named logs use
-   * this for large records. If you wrap a `LogService`, pass this option on. With a state machine of your own, the call
-   * rejects with BAD_OPTION.
+   * Data of 1 byte to 17 MiB that the scribes store with the command, and that the state machine never sees. Named logs
+   * use this for large records. If the cluster runs a state machine of your own instead, the call rejects with
+   * BAD_OPTION. If you wrap a `LogService`, pass this option on.
    */
   readonly outOfLineValue?: Uint8Array;
 }
@@ -18,7 +18,7 @@ export interface OutOfLineOptions extends ProposeOptions {
 export interface Applied {
   /** The command's index in the log. */
   readonly index: number;
-  /** What `apply` has returned. */
+  /** The value that the state machine's `apply` returned. */
   readonly result: Uint8Array;
 }
 
@@ -30,12 +30,15 @@ export interface AppliedBatch {
   readonly results: readonly (Uint8Array | Error)[];
 }
 
-/** The replicated log. Commands are copied at once. Do not change a query during its call: a retry sends it again. */
+/**
+ * The replicated log. Commands are copied immediately, so you may reuse their buffers. Queries are not copied: do not
+ * change a query until its call has ended, because a retry sends it again.
+ */
 export interface LogService {
   /**
    * Appends one command of at most 1 MiB. Resolves when a quorum of scribes has fsynced it and the state machine has
    * applied it. Commands that are proposed in one tick with equal options are sent together, which is much faster.
-   * Commands sent together may have 8 MiB of results in total, and all commands of a log batch 16 MiB.
+   * The results of commands that are sent together are limited to 8 MiB in total, and those of a log batch to 16 MiB.
    * @example const { index, result } = await client.propose(Buffer.from('add 5'), { deadlineMillis: 2000 });
    * @throws COMMAND_FAILED with the state machine's message, and its `code` as `cause.code`; TOO_LARGE, with outcome
    * `executed` if only the result was dropped; MEMORY_FULL, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED,
@@ -51,10 +54,10 @@ export interface LogService {
    */
   proposeBatch(commands: readonly Uint8Array[], options?: ProposeOptions): Promise<AppliedBatch>;
   /**
-   * Appends commands in order, from one buffer: each as a u32 length (little-endian) and its bytes, 4 MiB in total.
-   * This is the fastest way for small commands. `results` is decoded when it is first read.
+   * Appends commands in order, from one buffer of at most 4 MiB. Each command is a u32 length (little-endian) followed
+   * by its bytes. This is the fastest way to append small commands. `results` is decoded when it is first read.
    * @example const { firstIndex } = await client.proposeEncoded(Buffer.from('\x02\0\0\0hi\x03\0\0\0you'));
-   * @throws BAD_OPTION if a command is empty or the lengths do not add up to the buffer's; TOO_LARGE, MEMORY_FULL,
+   * @throws BAD_OPTION if a command is empty or the lengths do not match the buffer's size; TOO_LARGE, MEMORY_FULL,
    * ABORTED, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    * The errors of single commands are in `results`.
    */
@@ -79,7 +82,7 @@ export interface LogService {
   /**
    * Registers work, such as a server or a loop, that should finish before an embedded node stops. The node's `stop`
    * calls `end` to ask the work to finish. The node then keeps serving calls until you call the returned function, or
-   * until `drainMillis` have passed. Also call the returned function if the work ends by itself.
+   * until `drainMillis` have passed. Also call the returned function if the work finishes before the node stops.
    * @example const done = node.onStop(() => server.close(done));
    * @throws BAD_OPTION.
    */

@@ -1,11 +1,11 @@
 /**
- * Turns proposed commands into calls. A `Client` uses this, and so does a worker that a program calls directly. Each
- * supplies the function that sends a call.
+ * Turns proposed commands into calls. A `Client` has a `Proposer`, and so does a worker that a program calls directly.
+ * The owner supplies the function that sends a call.
  *
  * Commands that are proposed one by one in the same tick are joined into one call. Each call gets a number in a session
  * (session.ts), so that it can be sent again after a lost answer without being applied twice (C01). A session is opened
  * by logging an empty entry, and calls wait until that entry is committed. The proposer opens a session for the first
- * call, and again whenever the current session has expired, has been idle for long, or spans too many calls.
+ * call, and again whenever the current session has expired, has been idle too long, or has reached RENEW_AT_SPAN.
  */
 import { systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
@@ -33,8 +33,10 @@ import { Session } from './session.ts';
 type Send = (call: Call<Proposed>, commands: EncodedCommands) => void;
 
 /**
- * `command`: ordinary commands, numbered in a session. `synthetic`: a benchmark's load, which needs no session.
- * `unnumbered`: commands that are passed to `proposeFor` of a proposer in another thread, which numbers them.
+ * What a proposer sends:
+ * - `command`: ordinary commands, numbered in a session.
+ * - `synthetic`: a benchmark's load, which needs no session.
+ * - `unnumbered`: commands for a proposer in another thread, which numbers them in its `proposeFor`.
  */
 type Kind = 'command' | 'synthetic' | 'unnumbered';
 
@@ -49,7 +51,8 @@ const NO_COMMAND: readonly Uint8Array[] = [new Uint8Array(0)];
 /** A client that was idle for this long opens a new session, as the workers may have forgotten the old one. */
 const MAX_IDLE_MILLIS = 600_000;
 /**
- * A new session is opened when `Session.span` reaches this. The workers refuse calls beyond their own, higher limit.
+ * A new session is opened when `Session.span`, the number of calls since the oldest unanswered call, reaches this
+ * value. The workers must keep an answer for each of those calls, and refuse calls beyond a higher limit of their own.
  */
 const RENEW_AT_SPAN = 150_000;
 /** The shortest deadline of the call that opens a session. */
@@ -130,7 +133,7 @@ export class Proposer {
     return this.#start(commands, options, unlessExpired);
   }
 
-  /** Sends the commands collected in this tick now. Their deadline starts only now, so no command expires early. */
+  /** Sends the commands collected in this tick without further delay. Their deadline starts when they are sent. */
   flush(): void {
     this.#batcher.flush();
   }
@@ -209,7 +212,7 @@ export class Proposer {
             if (session.span < RENEW_AT_SPAN) begin(session);
             else this.#wait(waiting);
           } catch (error) {
-            call.reject(error); // CLOSED: the client or worker was stopped meanwhile
+            call.reject(error); // CLOSED: the client or worker was stopped while the session was being opened
           }
         }
       },
@@ -232,7 +235,8 @@ export class Proposer {
 }
 
 /**
- * Returns `proposed`, or throws SESSION_EXPIRED. That must happen in the thread that has the session, to replace it.
+ * Returns `proposed`, or throws SESSION_EXPIRED. This check must run in the thread that owns the session, so that this
+ * thread replaces an expired session.
  */
 function unlessExpired(proposed: Proposed): Proposed {
   firstIndexOf(proposed);
@@ -247,19 +251,19 @@ const isPassing = (error: unknown): boolean =>
   isScriptoriumError(error) &&
   ['DEADLINE_EXCEEDED', 'DEADLINE_BEFORE_SEND', 'NO_QUORUM', 'STATE_MACHINE_FAILED'].includes(error.code);
 
-/** Gives an error the outcome `not-executed`. Calls that waited in vain for a session were never sent. */
+/** Gives an error the outcome `not-executed`. It is for calls that were never sent, because no session opened. */
 const notExecuted = (error: unknown): unknown =>
   isScriptoriumError(error) && error.outcome !== 'not-executed'
     ? new ScriptoriumError(error.code, error.message, { cause: error, outcome: 'not-executed' })
     : error;
 
-/** Settles one command's promise. Passing a rejected promise rejects it, so no `reject` function has to be stored. */
+/** Settles one command's promise. To reject the promise, pass a rejected promise. This saves storing `reject`. */
 type Resolve = (applied: Applied | Promise<never>) => void;
 
 let newest: Resolve;
 /**
- * The executor of all commands' promises. It leaves the new promise's `resolve` in `newest`. A closure for each command
- * would cost as much as the promise itself.
+ * The executor that all commands' promises share. It stores the new promise's `resolve` in `newest`. Creating a closure
+ * for each command would cost as much as creating the promise.
  */
 const keep = (resolve: Resolve): void => {
   newest = resolve;
@@ -295,8 +299,8 @@ class SharedCall {
       resolve(results.failed ? Promise.reject(failureOf(result)) : { index: firstIndex + this.#answered, result });
       this.#answered++;
     }
-    // Empty the array. If V8 has put it in the old generation, it would keep its promises alive through minor
-    // garbage collections even after it has become garbage itself.
+    // Empty the array. If V8 has moved the array to the old generation, minor garbage collections treat it as live even
+    // when it is unreachable, and so could not free the promises that it refers to.
     this.#callers.length = 0;
   }
 

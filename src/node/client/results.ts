@@ -13,7 +13,7 @@ export interface Proposed {
 
 /**
  * Returns the log index at which the call's first command took effect. If the call was a retry of a call that had
- * already been applied, that is the index of the earlier attempt. Throws SESSION_EXPIRED.
+ * already been applied, that is the index of the earlier attempt. Throws SESSION_EXPIRED if the session has expired.
  */
 export function firstIndexOf({ firstIndex, results }: Proposed): number {
   const first = new ResultReader(results);
@@ -31,8 +31,8 @@ export const asBatchResult = (proposed: Proposed, count: number): AppliedBatch =
 });
 
 /**
- * Like `asBatchResult`, but decodes the results only when they are first read. For commands that the caller has already
- * encoded, creating an object per result would cost more than all the other work.
+ * Like `asBatchResult`, but decodes the results only when they are first read. It is used for commands that are
+ * proposed already encoded. For those, creating an object per result would cost more than the rest of the call.
  */
 export function asLazyResult(proposed: Proposed, count: number): AppliedBatch {
   let results: AppliedBatch['results'] | undefined;
@@ -60,7 +60,7 @@ export function failureOf(bytes: Uint8Array): ScriptoriumError {
   if (bytes.length > 0) return decodeThrown(bytes);
   return new ScriptoriumError(
     'TOO_LARGE',
-    'the command took effect, but its result did not fit beside those of the commands it travelled with; ask for less at a time',
+    'the command took effect, but its result did not fit in the reply; request less data at a time',
     { outcome: 'executed' },
   );
 }

@@ -1,7 +1,8 @@
 /**
  * A client's session, which makes retries safe (C01). The session numbers each call that changes the state. The workers
- * remember the answer for each number, so a call that is sent again is not applied again, and gets its first answer.
- * Each call also carries the lowest number that is still open, which lets the workers forget the answers below it.
+ * remember the answer for each number. A call that is sent again is therefore not applied again, and gets its original
+ * answer. A call is open while the client may still resend it. Each call also carries the lowest number of any open
+ * call, so that the workers can forget the answers to all lower numbers.
  */
 
 import { assert } from '../../core/assert.ts';
@@ -19,18 +20,18 @@ export class Session {
   /** When the last call began, in milliseconds of the client's clock. */
   usedAt: number;
 
-  /** `number`: log index of the entry that opened the session. `key`: the random number in that entry. */
+  /** `number` is the log index of the entry that opened the session, and `key` is the random number in that entry. */
   constructor(number: number, key: number, now: number) {
     this.#header = { session: number, key, sequence: 1, firstOpen: 1, count: 1 };
     this.usedAt = now;
   }
 
-  /** How many numbers were given out from the oldest open call on. The workers must keep an answer for each of them. */
+  /** The number of calls from the oldest open call to the newest call. The workers must keep an answer for each. */
   get span(): number {
     return this.#next - this.#firstOpen;
   }
 
-  /** Returns the number of a new call. `end` must be called with it when the caller no longer waits. */
+  /** Returns the number for a new call. Pass that number to `end` when the call's answer is no longer awaited. */
   begin(): number {
     return this.#next++;
   }
@@ -46,7 +47,7 @@ export class Session {
     while (this.#ended.delete(this.#firstOpen)) this.#firstOpen++;
   }
 
-  /** The header of a call of `count` commands. The same object is returned each time, to save memory. */
+  /** Returns the header for a call of `count` commands. To save allocations, one object is reused for all calls. */
   header(sequence: number, count: number): SessionHeader {
     const header = this.#header;
     header.sequence = sequence;

@@ -5,7 +5,7 @@
  */
 import { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 
-/** The number of blocks that are sent before the thread asks for them. This smooths out bursts on both sides. */
+/** How many blocks are sent before the state machine's thread asks for them. This smooths out bursts on both sides. */
 export const BLOCKS_AHEAD = 16;
 /** A block is transferred without a copy if its buffer has at most this many other bytes, such as a frame's header. */
 const MAX_OTHER_BYTES = 512;
@@ -31,7 +31,10 @@ export class BlockFeed {
   #isClosed = false;
   #wake: () => void = () => {};
 
-  /** `progress` is called when the thread asks for a block or is sent a block. `isBusy` is false while it must wait. */
+  /**
+   * `progress` is called whenever the state machine's thread asks for a block or is sent one. `isBusy` is false if that
+   * thread is now waiting for a block.
+   */
   constructor(progress: (isBusy: boolean) => void) {
     const { port1, port2 } = new MessageChannel();
     const counter = new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT);
@@ -48,8 +51,9 @@ export class BlockFeed {
   }
 
   /**
-   * Sends all blocks, starting when the thread asks for the first block. A block that fills its buffer is transferred,
-   * and is empty afterwards. Other blocks are copied. Rejects if reading `blocks` fails.
+   * Sends all blocks, starting when the state machine's thread asks for the first block. A block that takes up nearly
+   * all of its ArrayBuffer is transferred, which leaves it empty for the caller. Other blocks are copied. Rejects if
+   * reading `blocks` fails.
    */
   async send(blocks: AsyncIterable<Uint8Array>): Promise<void> {
     while (this.#asked === 0 && !this.#isClosed) await this.#change();

@@ -1,11 +1,11 @@
 /**
  * Extends the public contract (contract.ts) for built-in state machines, which also learn where the out-of-line values
- * of commands are stored. A state machine gets such commands only if its service stores data blobs, and only a built-in
- * service can do that (see ../worker/built-in-service.ts).
+ * of commands are stored. A state machine gets commands with such values only if its service stores data blobs, and
+ * only a built-in service can do that (see ../worker/built-in-service.ts).
  *
- * The names `body`, `pack` and `packOpened` are a stored format. Bundles are kept in logs, snapshots and archives, and
- * a worker must run them as they were written. "Body" is the former word for an out-of-line value, and "pack" for a
- * data blob. test/node/machine/stored-bundle.test.ts runs such a bundle.
+ * Do not rename `body`, `pack` or `packOpened`. Logs, snapshots and archives contain bundles that use these names, and
+ * a worker must still be able to run those bundles. "Body" is the former word for an out-of-line value, and "pack" is
+ * the former word for a data blob. test/node/machine/stored-bundle.test.ts runs such a bundle.
  */
 import type { DataBlobRange } from '../../core/types.ts';
 import type { EntryContext, StateMachine } from './contract.ts';
@@ -21,8 +21,9 @@ export interface OutOfLinePlace {
 /** A log entry whose command may have an out-of-line value. */
 export interface BuiltInEntryContext extends EntryContext {
   /**
-   * Where the command's out-of-line value lies, if it has one: in the open data blob, on a quorum of scribes. A service
-   * reads the value with `DataBlobStore.read`, or lets a client read it with `DataBlobStore.readTokenFor`.
+   * The location of the command's out-of-line value, if it has one. The value is in the data blob that `packOpened`
+   * announced last, and a quorum of scribes has stored it. A service reads the value with `DataBlobStore.read`, or lets
+   * a client read it with `DataBlobStore.readTokenFor`.
    */
   readonly body?: OutOfLinePlace | undefined;
 }
@@ -31,9 +32,9 @@ export interface BuiltInEntryContext extends EntryContext {
 export interface BuiltInStateMachine extends StateMachine {
   apply(command: Uint8Array, context: BuiltInEntryContext): Uint8Array | undefined;
   /**
-   * Announces the data blob that holds the out-of-line values of later commands, until the next call. The id 0 means
-   * that no data blob is open. An open data blob must not be deleted even if nothing in it is needed yet, so keep the
-   * id in the state. This method must not throw.
+   * Announces the open data blob, which receives the out-of-line values of all commands until the next call of this
+   * method. The id 0 means that no data blob is open. The open data blob must not be deleted even if nothing in it is
+   * needed yet, so the state machine must keep the id in its state. This method must not throw.
    */
   packOpened?(dataBlob: number, context: EntryContext): void;
 }

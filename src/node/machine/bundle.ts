@@ -27,10 +27,10 @@ import { checkOwnModule, wrongPlace } from './programs/own-module.ts';
 const EXTERNAL = 'external';
 
 /**
- * Bundles a state machine's module. Every way to specify a machine ends up here, so the same checks apply to all. The
- * output of `scriptorium build` is already a bundle, so such a module is only read, and esbuild is not needed.
- * @param onPath - For watching the sources. Called with each file before it is read, and with a path for each relative
- * import, even if the imported file is missing.
+ * Bundles a state machine's module. All ways of specifying a machine lead to this function, so they all get the same
+ * checks. If the module is the output of `scriptorium build`, it is already a bundle, and is read without esbuild.
+ * @param onPath - Lets the caller watch the source files. Called with the path of each file before the file is read.
+ * Also called with a path for each relative import, even if the imported file is missing.
  * @throws BAD_OPTION if the module also contains the application or a test, or if a typed machine uses its host's
  * environment. STATE_MACHINE_FAILED if a file is missing or has an error; the message says where.
  */
@@ -70,14 +70,16 @@ async function bundleSource(entry: string, onPath?: (path: string) => void): Pro
     const runtime = await runtimeOf(built);
     if (runtime === null) return { hash: hashOf(built.text), ...built, packages: [...packages.values()] };
     if (!hasExports) throw wrongPlace(entry, `${entry} does not export its state machine`);
-    // The bundle has a runtime, so this is a typed machine. Its libraries must not read the environment by importing
-    // `node:process`. If any file has that import, bundle again with a plugin that redirects the import.
+    // The bundle uses the runtime of `defineMachine`, so this is a typed machine. Its libraries must not read the
+    // environment by importing `node:process`. If any file has that import, bundle again with a plugin that redirects
+    // the import.
     const importsProcess = imports.some(({ specifier }) => PROCESS_MODULE.test(specifier));
     const joined = importsProcess ? await joinFiles(esbuild, entry, [PROCESS_AS_GLOBAL, ...plugins]) : built;
     // esbuild keeps some line breaks and comments of the source, so reformatting the source would change the hash. To
-    // prevent that, the text is printed without white space, and then again in a uniform layout. Bundles without a
-    // runtime are not normalized (see above): existing logs hold their hashes, and a state machine without snapshots
-    // cannot be upgraded to code with another hash.
+    // prevent that, the text is printed without white space, and then again in a uniform layout.
+    //
+    // Only typed machines are normalized in this way. Normalizing byte-level machines would change the hashes that
+    // existing logs have recorded, and a machine without snapshots cannot be upgraded to code with another hash.
     const dense = await printAgain(esbuild, joined.text, joined.map, {
       minifyWhitespace: true,
       define: MARK_HOST_GLOBALS,
@@ -153,7 +155,7 @@ const SETTINGS = {
   ignoreAnnotations: true,
   loader: { '.wasm': 'binary' },
   banner: { js: `const require = globalThis.${HOST_REQUIRE};` },
-  // The hash does not cover files that lie beside the module. A fake location keeps the module from reading them.
+  // The hash does not cover other files in the module's directory. A fake location keeps the module from reading them.
   define: {
     'import.meta.url': JSON.stringify(`file://${NOWHERE}/module.js`),
     'import.meta.filename': JSON.stringify(`${NOWHERE}/module.js`),

@@ -28,7 +28,7 @@ export interface Bundle {
   readonly settings?: string;
 }
 
-/** Code that an operator wants to upgrade to. The settings are included, because the workers may not know them yet. */
+/** Code that an operator wants to upgrade to. It includes its settings, because the workers may not have them yet. */
 export interface OfferedCode extends MachineCode {
   readonly settings?: string | undefined;
 }
@@ -48,24 +48,25 @@ export type Program = Bundle | { readonly module: string };
 
 /**
  * A part of scriptorium on which the results of state machines depend, such as the runtime of typed machines.
- * Scriptorium is left out of bundles, so a bundle's hash would not change when such a runtime changes. The runtime
- * therefore "seals" each bundle, by adding its own version to the text. An entry point of the package exports its
- * runtime as `MACHINE_RUNTIME`. Other libraries do not need this, because they are part of the bundle.
+ *
+ * Bundles do not include scriptorium itself, so a change to such a runtime would not change a bundle's hash. The
+ * runtime therefore "seals" each bundle: it adds its own version to the bundle's text. Other libraries need no seal,
+ * because bundles include them. An entry point such as `scriptorium/machine` exports its runtime as `MACHINE_RUNTIME`.
  */
 export interface MachineRuntime {
   /** Whether the bundle `text`, which imports the runtime's entry point, really runs on this runtime. */
   recognizes(text: string): boolean;
   /** Returns the text with the runtime's version added, so that the bundle's hash covers that version. */
   seal(text: string): string;
-  /** Returns the same code as `sealed`, as sealed by each earlier version of the runtime that is still supported. */
+  /** Returns the text `sealed` as each earlier, still supported version of the runtime would have sealed it. */
   earlierSeals(sealed: string): string[];
   /** Calls `evaluate`, which runs a bundle's top level. Rejects if an unsupported version has sealed the bundle. */
   load<Module>(text: string, evaluate: () => Promise<Module>): Promise<Module>;
-  /** A query that throws if the code does not fit the state. A deploy runs it on a state copy while writes wait. */
+  /** A query that throws if the code cannot work with the state. A deploy pauses writes and runs it on a copy. */
   readonly dryRunQuery: Uint8Array;
   /**
-   * Returns probes for the dry run of a deploy: queries that succeed with the old code, and repeat the work of the
-   * `recent` calls without changing the state. If `recent` is null, returns only probes that repeat no call.
+   * Returns probes for the dry run of a deploy. A probe is a query that succeeds with the old code, and runs a handler
+   * without changing the state. Some probes repeat the `recent` calls; if `recent` is null, those are left out.
    * `read` runs a query on a copy of the state that has the old code.
    */
   probesFor(recent: RecentCalls | null, read: (query: Uint8Array) => Promise<Uint8Array>): Promise<Uint8Array[]>;
@@ -109,7 +110,7 @@ export const hashOf = (text: string): string => createHash('sha256').update(text
  */
 export function withSettings({ settings: _, ...code }: Omit<Bundle, 'hash'>, settings: string | undefined): Bundle {
   if (settings === undefined) return { ...code, hash: hashOf(code.text) };
-  // The hashed text is unambiguous: JSON contains no zero byte, and no module begins with JSON and a zero byte.
+  // No two inputs give the same hashed text: JSON has no zero byte, and no module begins with JSON and a zero byte.
   return { ...code, settings, hash: hashOf(`${settings}\0${code.text}`) };
 }
 
@@ -134,7 +135,7 @@ export const describeCode = (code: MachineCode): string =>
 /** What `status` shows for a byte-level state machine that has no `name`. */
 export const UNNAMED = 'unnamed state machine';
 
-/** Makes a name fit for the log: at most 60 characters, no control characters, and nothing that looks like a path. */
+/** Cleans up a name for the log: at most 60 characters, no control characters, and nothing that looks like a path. */
 export function plainName(name: string): string {
   const plain = [...name.replaceAll(/[\p{C}/\\]/gu, '-')].slice(0, 60).join('');
   return /^\.*$/.test(plain) ? `(${plain})` : plain;

@@ -6,7 +6,7 @@ import type { MachineCode, RestoreMark } from '../../core/types.ts';
 
 /** What a state machine may know of the log entry that it applies. */
 export interface EntryContext {
-  /** The entry's position in the log. It grows with each command, and may jump. */
+  /** The entry's position in the log. It grows with each command, but not always by 1. */
   readonly index: number;
   /** The term of the leader that appended the entry. */
   readonly term: number;
@@ -30,40 +30,42 @@ export interface CodeChange {
 /** A byte-level state machine. All methods are synchronous. The same commands must give the same state everywhere. */
 export interface StateMachine {
   /**
-   * The identity of the state machine, such as `counter`; the name of the file does not matter. A worker whose machine
-   * has another name is refused, and code with another name never takes over the state. A machine without a name can
-   * get a name by a deploy. Until then, any code whose `restore` accepts the state can take it over.
+   * The identity of the state machine, such as `counter`; the name of the file does not matter. The cluster refuses a
+   * worker whose state machine has a different name, and code with a different name never takes over the state. The
+   * state of an unnamed state machine can be taken over by any code whose `restore` accepts it. A deploy can give
+   * such a state machine a name.
    */
   readonly name?: string;
   /**
    * Applies one committed command and returns its result, if any. The command's bytes are valid only during the call.
-   * A thrown error becomes the result (R33), so errors must be deterministic too. A result has at most 4 MiB. All
-   * results of one log batch have at most 16 MiB together. A result beyond that total is dropped, and its caller gets
-   * TOO_LARGE with outcome `executed`.
+   * A thrown error becomes the result (R33), so errors must be deterministic too. A result is limited to 4 MiB, and all
+   * results of one log batch are limited to 16 MiB in total. A result beyond that total is discarded, and the client
+   * gets TOO_LARGE with outcome `executed`.
    */
   apply(command: Uint8Array, context: EntryContext): Uint8Array | undefined;
   /**
    * Answers a query without changing the state. The answer must depend on the state alone, and not on a clock or on
-   * counters of this instance, because snapshots are verified by comparing answers. The answer has at most 4 MiB.
+   * counters of this instance, because snapshots are verified by comparing answers. An answer is limited to 4 MiB.
    */
   read(query: Uint8Array): Uint8Array;
   /**
    * Yields the whole state in pieces of up to 1 GiB, usually as a generator. Each piece is copied before the next is
-   * requested. No command is applied before the last piece, but queries may run between pieces. A state machine with
-   * `snapshot` must also have `restore`. The worker may abandon a snapshot midway. It then closes the iterator before
-   * the next command, so clean up in `finally`.
+   * requested. No command is applied until the last piece is yielded, but queries may run between pieces. A state
+   * machine with `snapshot` must also have `restore`. The worker may abandon a snapshot midway. It then closes the
+   * iterator before the next command, so clean up in `finally`.
    */
   snapshot?(): Iterable<Uint8Array>;
   /**
-   * Takes the state from a snapshot. Called at most once, before any command, with all pieces as they were yielded.
-   * From then on, the state machine must answer exactly like the one that made the snapshot. It may keep the pieces.
+   * Loads the state from a snapshot. Called at most once, before any command, with all pieces as they were yielded.
+   * From then on, the state machine must answer exactly like the one that made the snapshot. It may retain the pieces.
    * `change` is given only during a code upgrade.
    */
   restore?(pieces: Iterable<Uint8Array>, change?: CodeChange): void;
   /**
    * Returns a text that stands for the whole state, such as a hash that `apply` keeps up to date. Only the first 64
-   * characters count. Called about once a second, after the same log entries on all workers, so that they notice if
-   * their states differ, and to verify each snapshot. It must take much less than a millisecond, and change nothing.
+   * characters count. Called about once a second, after the same log entries on all workers, so that the workers notice
+   * if their states differ. Also called to verify each snapshot. It must take much less than a millisecond, and must
+   * not change the state.
    */
   digest?(): string;
   /**
@@ -73,21 +75,22 @@ export interface StateMachine {
    */
   comparable?(result: Uint8Array, command: Uint8Array): Uint8Array;
   /**
-   * The names of the services that must run beside this state machine (see `scriptorium/service`). A worker that lacks
-   * any of them refuses to load the state machine.
+   * The names of the services that must run alongside this state machine (see `scriptorium/service`). If a worker does
+   * not have all of them, it refuses to load the state machine.
    */
   readonly requiredServices?: readonly string[];
   /**
    * Returns information for the services in `requiredServices`, keyed by service name, such as the next deadline or the
    * keys that have changed since the last call. Called after each group of applied entries, and before a service
-   * starts. These moments differ between workers, so no result may depend on them. Keep the report small, because it is
-   * copied to the main thread by structured cloning.
+   * starts. The timing of these calls differs between workers, so the results of commands must not depend on it. Keep
+   * the report small, because it is copied to the main thread by structured cloning.
    */
   report?(): Readonly<Record<string, unknown>>;
   /**
-   * Called at the log entry where a restore or a recovery has cut off the history, before any command of the new
-   * cluster. Clients may still hold ids that were given out in the lost part. `context.index` occurs in no other
-   * history, so it can serve to make new ids unique. This method must not throw.
+   * Called when the cluster was restored from a backup or recovered from surviving disks, before any command of the new
+   * cluster. The newest entries of the old cluster may be lost, and clients may still have ids that those entries
+   * created. The old cluster never used `context.index`, so new ids derived from it are unique. This method must not
+   * throw.
    */
   clusterRestored?(mark: RestoreMark, context: EntryContext): void;
   /** Called instead of `apply` for a command that an operator skips with `scriptorium skip`. It must not throw. */
@@ -95,7 +98,8 @@ export interface StateMachine {
 }
 
 /**
- * The default export of a state machine's module: creates it in its initial state. `settings` is the frozen object that
- * the log records with this code, or undefined if there are none. To refuse the settings, throw.
+ * The default export of a state machine's module: creates the state machine in its initial state. `settings` is the
+ * frozen object of machine settings that the log records with this code, or undefined if there are no settings. To
+ * refuse the settings, throw.
  */
 export type StateMachineFactory = (settings: unknown) => StateMachine;

@@ -1,12 +1,13 @@
 /**
  * Remembers what has crashed the state machine's thread, across restarts of that thread. A query that crashed a thread
  * is refused from then on, because clients retry queries and would crash the next thread too. A command cannot be
- * refused, because it is in the log. If it crashes every new thread, the worker must give up (R33, M06).
+ * refused, because it is already in the log. If a command crashes every new thread, the worker must stop trying to
+ * apply it (R33, M06).
  */
 import { createHash } from 'node:crypto';
 import { ScriptoriumError } from '../../base/errors.ts';
 
-/** The worker gives up if the state machine crashes this many times in a row and applies no new log entry meanwhile. */
+/** The worker stops retrying after this many crashes between which the state machine applied no new log entry. */
 const MAX_CRASHES_WITHOUT_PROGRESS = 3;
 const MAX_FATAL_QUERIES = 1024;
 
@@ -19,7 +20,7 @@ export class CrashHistory {
   #crashesWithoutProgress = 0;
   #lastAt: number | null = null;
 
-  /** Records that the log is applied up to `index`. Progress beyond all earlier threads resets the count of crashes. */
+  /** Records that the log is applied up to `index`. If no thread got this far before, resets the count of crashes. */
   applied(index: number): void {
     if (index <= this.#highestIndex) return;
     this.#highestIndex = index;
@@ -41,12 +42,12 @@ export class CrashHistory {
     this.#lastAt = index;
   }
 
-  /** The log index that was being applied at the last such crash, or null if there was none. */
+  /** The log index that was being applied at the last crash that `ofLog` counted, or null if there was none. */
   get lastAt(): number | null {
     return this.#lastAt;
   }
 
-  /** Resets the count of crashes. Call this when the worker has stopped before the poison entry, or will skip it. */
+  /** Resets the count of crashes. Call this once the worker is set to stop before the poison entry, or to skip it. */
   forgive(): void {
     this.#crashesWithoutProgress = 0;
   }

@@ -4,7 +4,7 @@ import type { BuiltInEntryContext } from './built-in-contract.ts';
 
 const TWO_32 = 2 ** 32;
 
-/** An `EntryContext`. Equal index, term and timestamp give equal random numbers, on every worker and in tests. */
+/** Implements `EntryContext`. The same index, term and timestamp give the same random numbers on every worker. */
 export class Entry implements BuiltInEntryContext {
   /** The entry's position in the log. */
   readonly index: number;
@@ -18,7 +18,7 @@ export class Entry implements BuiltInEntryContext {
   #stream = 0;
 
   constructor(index: number, term: number, timestampMillis: number, outOfLineValue?: DataBlobRange) {
-    // Stored bundles read `body` and `pack` by these names; see built-in-contract.ts.
+    // Bundles that are already stored in logs and archives use the names `body` and `pack` (see built-in-contract.ts).
     this.body = outOfLineValue && {
       pack: outOfLineValue.dataBlob,
       offset: outOfLineValue.offset,

@@ -2,7 +2,7 @@
  * Runs one state machine in a thread of its own. This is the main file of the folder.
  *
  * A state machine is user code, which may block, crash or run out of memory. The worker must keep sending heartbeats
- * meanwhile, so the state machine does not share the worker's thread. `MachineHost` (the "host") lives in the worker's
+ * even then, so the state machine does not share the worker's thread. `MachineHost` (the "host") lives in the worker's
  * thread. It turns each call into a numbered task, also called a run, and the state machine's thread executes the tasks
  * in order. When that thread dies, its state is lost, and all unanswered and later calls fail with
  * STATE_MACHINE_FAILED. The worker then decides whether to start another host.
@@ -77,9 +77,9 @@ export interface MachineOptions {
   readonly name?: string;
   /**
    * Values that the state machine reads, such as a price: a plain object of JSON values, at most 16 KiB. They are
-   * stored in the log with the code, so they must hold no secret, and a worker that is started with other settings
-   * deploys them like new code. A typed machine checks them with its schema. The factory of a byte-level state machine
-   * gets them as its argument.
+   * stored in the log with the code, so they must not contain secrets. A worker that is started with different settings
+   * deploys them like new code. A typed machine checks the settings against its schema. The factory of a byte-level
+   * state machine gets them as its argument.
    * @defaultValue `{}`
    */
   readonly settings?: object | undefined;
@@ -89,7 +89,8 @@ export interface MachineOptions {
    */
   readonly resourceLimits?: ResourceLimits;
   /**
-   * Time limit per command or query in milliseconds: 100 to 600000. The thread is ended at 1 to 1.5 times this.
+   * Time limit per command or query in milliseconds: 100 to 600000. A stuck thread is terminated after 1 to 1.5 times
+   * this limit.
    * @defaultValue 10000 ms
    */
   readonly runDeadlineMillis?: number;
@@ -110,9 +111,9 @@ export interface MachineHostOptions extends MachineOptions, Pick<MachineThreadOp
    * The worker's cache of code, shared by all its hosts. If it is absent, `module` is bundled from its current files.
    */
   readonly library?: CodeLibrary;
-  /** The names of the worker's services. A state machine that requires any other is refused. If absent, no check. */
+  /** Names of the worker's services. A machine that requires another service is refused. Omit to skip that check. */
   readonly services?: readonly string[];
-  /** For a dry run: a code upgrade that replays the log with new code, but is not in the log yet. */
+  /** For a dry run: the code upgrade under test, which replays the log with new code. It is not in the log yet. */
   readonly standIn?: StandIn | undefined;
   /** Called with a sample of the errors that the state machine's `apply` and `read` throw, for logging. */
   threw?(error: ThrownError): void;
@@ -157,11 +158,14 @@ export class MachineHost {
   observer: { applied(reports: Reports): void; changed(): void } | null = null;
   /** Called with the state hashes that were computed during a call of `apply`, before that call resolves. */
   onStateHashes: ((stateHashes: readonly StateHash[]) => void) | null = null;
-  /** The major version of Node.js that the restored snapshot records for the log's leader; 0 if it records none. */
+  /** The leader's major version of Node.js, as recorded in the restored snapshot; 0 if the snapshot records none. */
   restoredNodeMajor = 0;
   /** Tracks which code the log prescribes. Null until the thread has loaded the module. */
   #code: RunningCode | null = null;
-  /** The code in the thread. It differs from `code` while newer code replays the old part of the log (`StandIn`). */
+  /**
+   * The code that the thread has loaded. Usually this is `code`. It differs while the log is replayed for an upgrade,
+   * where the new code stands in for the old code that the log names (`StandIn`).
+   */
   #loaded: MachineCode;
   /** The last log index that was sent to the thread. The thread may not have applied it yet. */
   #sentIndex = 0;
@@ -170,7 +174,7 @@ export class MachineHost {
   protected constructor(options: MachineHostOptions, library: CodeLibrary, crashes: CrashHistory) {
     const { runDeadlineMillis = 10_000 } = options;
     if (!(runDeadlineMillis >= 100 && runDeadlineMillis <= 600_000)) {
-      throw new ScriptoriumError('BAD_OPTION', `runDeadlineMillis is ${runDeadlineMillis}; 100 to 600000 is allowed`);
+      throw new ScriptoriumError('BAD_OPTION', `runDeadlineMillis must be 100 to 600000, but is ${runDeadlineMillis}`);
     }
     this.#options = options;
     this.library = library;
@@ -189,7 +193,7 @@ export class MachineHost {
         if (this.#gauge.isCollecting) return this.#runWatchdog.progress(true);
         this.#thread.terminate(new Error(`no progress in ${what} within the deadline of ${deadlineMillis} ms`));
       });
-    this.#runWatchdog = watchdog('a run', runDeadlineMillis);
+    this.#runWatchdog = watchdog('a call to the state machine', runDeadlineMillis);
     this.#loadWatchdog = watchdog('loading', LOAD_DEADLINE_MILLIS);
   }
 
@@ -228,7 +232,7 @@ export class MachineHost {
     return this.#gauge.sessions;
   }
 
-  /** The newest state hashes, the oldest first. */
+  /** The most recent state hashes, oldest first. */
   get digests(): readonly StateDigest[] {
     return this.#digests;
   }
@@ -294,8 +298,10 @@ export class MachineHost {
 
   /**
    * Answers queries after all earlier `apply` calls. If the answers are large, only the first ones are returned, and
-   * the caller must repeat the other queries. A query that throws gets COMMAND_FAILED. A query that crashes the thread
-   * gets STATE_MACHINE_FAILED and is not run again. Other queries in that call get NO_LEADER, so that clients retry.
+   * the caller must send the remaining queries again.
+   *
+   * A query that throws gets COMMAND_FAILED. A query that crashes the thread gets STATE_MACHINE_FAILED, and is never
+   * run again. The queries that were sent together with it get NO_LEADER, so that their clients retry.
    */
   async read(queries: readonly Uint8Array[]): Promise<readonly (Uint8Array | ScriptoriumError)[]> {
     const refusals = queries.map((query) => this.#crashes.refusal(query));
@@ -312,8 +318,8 @@ export class MachineHost {
 
   /**
    * Takes a snapshot after all earlier `apply` calls, and yields it in blocks of 256 KiB; the last block is shorter.
-   * `read` may be called meanwhile, but a call of `apply` or `snapshot` aborts the snapshot with an error. Rejects with
-   * STATE_MACHINE_FAILED if the thread dies, or if the state machine throws; a throw leaves the state unchanged.
+   * While the snapshot is in progress, `read` may be called, but `apply` or another `snapshot` aborts it with an error.
+   * Rejects with STATE_MACHINE_FAILED if the thread dies or the state machine throws. A throw leaves the state intact.
    */
   async *snapshot(): AsyncGenerator<Uint8Array, void> {
     assert(this.#canSnapshot, 'only a state machine with `snapshot` is asked for one');
@@ -321,7 +327,7 @@ export class MachineHost {
     let next = this.#nextBlock(firstRun);
     for (let block = await next; block !== null; block = await next) {
       next = this.#nextBlock(firstRun); // the thread makes the next block while the caller stores this block
-      next.catch(() => {}); // an error is thrown by the `await` above, once the caller continues
+      next.catch(() => {}); // avoids an unhandled rejection; the loop's `await next` still throws the error
       yield block;
     }
   }
@@ -358,10 +364,10 @@ export class MachineHost {
 
   /**
    * Carries out the code upgrade in the log entry `index`: loads the new code, which takes over the state. Does nothing
-   * if the upgrade is outdated, because the log has already switched to other code than `command.from`. No call of
-   * `apply` may overlap with this call, but `read` may.
-   * @param position - Differs from `index` only before a restore, where it is the index of the snapshot. It decides
-   * whether the code of a later, replaying upgrade stands in for `command.to`.
+   * if the upgrade is outdated, which means that another upgrade has already replaced `command.from`. `apply` must not
+   * be called until this call has ended, but `read` may.
+   * @param position - The point in the log for which to choose the code. It is `index`, except before a restore, where
+   * it is the snapshot's index. If a later upgrade replays the log, its code is loaded in place of `command.to`.
    * @throws CODE_MISSING if the code cannot be found or loaded here, or the log is for another state machine.
    * STATE_MACHINE_FAILED if the new code fails to take over the state, which ends the thread. Also STATE_MACHINE_FAILED
    * if the upgrade requires a replay; a new host must then rebuild the state from the log with the new code.
@@ -372,7 +378,7 @@ export class MachineHost {
     const code = codeInPlaceOf(command.to, position, standIns.concat(this.#options.standIn ?? []));
     if (command.replays === true && !isSameCode(this.#loaded, code)) {
       if (!standIns.some((standIn) => standIn.index === index)) standIns.push({ ...command, index });
-      throw new ScriptoriumError('STATE_MACHINE_FAILED', `entry ${index} has ${code.file} build the state again`);
+      throw new ScriptoriumError('STATE_MACHINE_FAILED', `entry ${index} requires replaying the log with ${code.file}`);
     }
     if (!isSameCode(this.#loaded, code)) await this.replace(code, index, isNamingCommand(command));
     this.#runningCode.replaced(command.to);
@@ -401,7 +407,7 @@ export class MachineHost {
     this.observer?.changed();
   }
 
-  /** Fetches the state machine's report for `observer` without applying an entry. A crash goes only to `onCrash`. */
+  /** Requests a report for `observer.applied` without applying an entry. Errors are ignored; `onCrash` sees a crash. */
   requestReport(): void {
     if (this.#pending.some(({ task }) => task.kind === 'report')) return;
     this.#run({ kind: 'report', run: this.#nextRun++ }).catch(() => {});
@@ -422,7 +428,7 @@ export class MachineHost {
     this.#digests = [...earlier, asStateDigest(stateHash)].slice(-KEPT_DIGESTS);
   }
 
-  /** Collects garbage in the state machine's thread, so that `memory` is up to date. Other calls wait meanwhile. */
+  /** Collects garbage in the state machine's thread, so that `memory` is up to date. Other calls wait until it ends. */
   async collectGarbage(): Promise<void> {
     await this.#run({ kind: 'collect', run: this.#nextRun++ });
   }
@@ -453,7 +459,7 @@ export class MachineHost {
   async #nextBlock(firstRun: number): Promise<Uint8Array | null> {
     const outcome = (await this.#run({ kind: 'snapshot', run: this.#nextRun++, firstRun })) as SnapshotOutcome;
     if ('block' in outcome) return outcome.block;
-    const message = `the state machine gave no snapshot: ${outcome.failure}`;
+    const message = `the state machine failed to make a snapshot: ${outcome.failure}`;
     throw new ScriptoriumError('STATE_MACHINE_FAILED', message, { outcome: 'not-executed' });
   }
 
@@ -539,7 +545,7 @@ export class MachineHost {
   }
 
   async #cannotLoad(code: ErrorCode, reason: string): Promise<void> {
-    // The message has the file's name and not the module's URL, because no file exists at that URL for a built machine.
+    // Name the file and not the module's URL, because for a built machine no file exists at that URL.
     this.#close(
       new ScriptoriumError(code, `the state machine ${this.library.own.file} cannot be loaded: ${reason}`, {
         outcome: 'not-executed',
@@ -560,7 +566,7 @@ export class MachineHost {
     const error = new ScriptoriumError('STATE_MACHINE_FAILED', message, { cause });
     this.#crash = error;
     this.#close(error);
-    void this.#thread.stop(); // otherwise the thread pool would keep a replacement thread running
+    void this.#thread.stop(); // the thread pool replaces a dead thread, and would keep the replacement running
     for (const listener of this.#crashListeners) listener(error);
   }
 
@@ -574,7 +580,7 @@ export class MachineHost {
     const query = task?.kind === 'read' ? task.queries[place?.at ?? 0] : undefined;
     if (query !== undefined) {
       this.#crashes.ofQuery(query);
-      return 'over a query';
+      return 'during a query';
     }
     const at = task?.kind === 'codeUpgrade' ? task.index : task?.kind === 'apply' ? (place?.at ?? 0) : 0;
     if (!(cause instanceof SourceFailed)) this.#crashes.ofLog(at === 0 ? null : at);

@@ -1,7 +1,7 @@
 /**
  * Starts and stops the state machine's thread for `MachineHost`. The thread belongs to a pool (piscina) of size one.
  * The pool silently replaces a dead thread, but the state is then lost, so this class reports each death. The pool runs
- * only one task, which gives the thread a message port. All real tasks go through that port, in order.
+ * a single job, which hands the thread a message port. All tasks for the state machine go through that port, in order.
  */
 import { MessageChannel, type MessagePort, type ResourceLimits, receiveMessageOnPort } from 'node:worker_threads';
 import { Piscina } from 'piscina';
@@ -16,7 +16,7 @@ import type { Reply, Task } from './tasks.ts';
  */
 const YOUNG_GENERATION_MEBIBYTES = 12;
 
-/** The threads of this process that hold a temporary second copy of a state, as for verifying a snapshot. */
+/** The threads of this process that hold a temporary second copy of a state, for example to verify a snapshot. */
 const copies = new Set<MachineThread>();
 
 export interface MachineThreadOptions {
@@ -44,7 +44,7 @@ export class MachineThread {
       filename: new URL('./thread.js', import.meta.url).href,
       minThreads: 1,
       maxThreads: 1,
-      atomics: 'disabled', // the thread waits at its mailbox instead
+      atomics: 'disabled', // the thread does its own `Atomics.wait` (mailbox.ts)
       recordTiming: false,
       ...(execArgv && { execArgv: [...execArgv] }),
       resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MEBIBYTES, ...resourceLimits },
@@ -75,7 +75,7 @@ export class MachineThread {
     send(this.#mailbox, task, transfer);
   }
 
-  /** Makes the thread keep the process alive only while the thread is busy. */
+  /** Sets whether the thread keeps the process alive. It should do so only while it is busy. */
   keepAlive(isBusy: boolean): void {
     if (isBusy) this.#mailbox.port.ref();
     else this.#mailbox.port.unref();
@@ -96,15 +96,15 @@ export class MachineThread {
   }
 
   /**
-   * Returns the memory of a stopped copy to the system. If the allocator kept that memory, the memory meter would take
-   * it for native memory of the real state, and would count it twice.
+   * If the stopped thread held a copy of the state, returns the freed memory to the operating system. If the allocator
+   * kept that memory, it would be measured as native memory of the live state, so the state would be counted twice.
    */
   async #forgetCopy(): Promise<void> {
     if (copies.has(this)) await releaseFreedMemory();
     copies.delete(this);
   }
 
-  /** Records why a thread died. Must run before the thread pool announces the death, as the reason is reported then. */
+  /** Adds listeners that save why a thread died. They must run before the pool's own, which trigger the report. */
   #watch(): void {
     for (const thread of this.#pool.threads) {
       thread.prependListener('error', (error) => {

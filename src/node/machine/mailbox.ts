@@ -24,7 +24,8 @@ export function send(
 /** Blocks the thread until there is a message. */
 export function receive({ port, sent }: Mailbox): unknown {
   for (;;) {
-    const seen = Atomics.load(sent, 0); // read before checking the port, or a message sent in between would not wake us
+    // Read the counter before checking the port. Otherwise the wait would miss a message sent between the two steps.
+    const seen = Atomics.load(sent, 0);
     const received = receiveMessageOnPort(port);
     if (received !== undefined) return received.message;
     Atomics.wait(sent, 0, seen);

@@ -33,7 +33,7 @@ import type { StateHash } from './state-hash.ts';
 import type { ApplyOutcome, ApplyTask, PlacedBatch, ReadOutcome, ReadTask, Reports } from './tasks.ts';
 import { ThrownErrors } from './thrown-errors.ts';
 
-/** Stop answering the queries of a task when the answers reach this many bytes. The caller sends the rest again. */
+/** The runner stops answering a task's queries when the answers reach this size. The host resends the other queries. */
 const ENOUGH_ANSWER_BYTES = 16 * 1024 * 1024;
 
 export const MAX_DIGEST_CHARACTERS = 64;
@@ -64,7 +64,10 @@ export class Runner {
   #summed = 0;
   /** The leader's major version of Node.js, as last recorded in the log; 0 if none. It is stored in snapshots. */
   nodeMajor = 0;
-  /** No command and no restore mark was applied after this index. Snapshots store it once `nodeMajor` is set. */
+  /**
+   * No entry after this index was a command or marked the end of a restore of the cluster. It is stored in snapshots,
+   * but only once `nodeMajor` is set.
+   */
   lastCommandIndex = 0;
 
   constructor(machine: BuiltInStateMachine, crashLocation: CrashLocation) {
@@ -116,8 +119,9 @@ export class Runner {
   }
 
   /**
-   * Records the version of Node.js from a log entry. The first such entry also resets the checksum. Releases from
-   * before these entries computed the checksum differently, and some workers may have started from their snapshots.
+   * Records the version of Node.js from a log entry. The first such entry also resets the checksum, so that all workers
+   * agree on it. Older releases, which did not log the version, computed the checksum differently, and some workers may
+   * have restored their checksum from a snapshot of such a release.
    */
   #recordNodeVersion(nodeMajor: number): void {
     if (this.nodeMajor === 0) {
@@ -155,8 +159,8 @@ export class Runner {
   }
 
   /**
-   * Yields the sessions, the checksum and the state machine's state in blocks of BLOCK_BYTES; the last is shorter.
-   * `apply` must not be called until the generator has ended. Errors of the state machine are passed on.
+   * Yields a snapshot in blocks of BLOCK_BYTES, of which the last is shorter. It holds the sessions, the checksum and
+   * the machine's state. Do not call `apply` until the generator has ended. Errors of the state machine are rethrown.
    */
   snapshot(): Generator<Uint8Array<ArrayBuffer>, void> {
     return encodeBlocks(this.#pieces());
@@ -176,7 +180,8 @@ export class Runner {
   }
 
   /**
-   * Restores a snapshot of the state after the entry `index`. Must precede `apply`. An error leaves no usable state.
+   * Restores a snapshot of the state after the entry `index`. Must be called before the first `apply`. If it throws,
+   * the state is unusable.
    */
   restore(index: number, blocks: Iterable<Uint8Array>): void {
     assert(this.#machine.restore !== undefined && this.#appliedIndex === 0, 'a new state machine is restored');
@@ -201,8 +206,8 @@ export class Runner {
   }
 
   /**
-   * Hands the state to a new state machine through a snapshot. With `isFirst`, the new machine keeps its initial state
-   * instead. If either machine throws, the error is passed on, and the old machine stays in place.
+   * Hands the state to a new state machine through a snapshot. `isFirst` means that no command has been applied yet, so
+   * the new machine keeps its initial state. If either machine throws, this rethrows, and the old machine stays in use.
    */
   upgradeCode(machine: BuiltInStateMachine, isFirst = false, change?: CodeChange): void {
     if (!isFirst && this.#appliedIndex > 0) {
@@ -215,7 +220,7 @@ export class Runner {
     this.#machine = machine;
   }
 
-  /** Returns the machine's digest. An error gives a fixed text, because its message may differ between workers. */
+  /** Returns the machine's digest, or a fixed text if `digest` throws: error messages may differ between workers. */
   #digest(): string {
     try {
       return String(this.#machine.digest?.()).slice(0, MAX_DIGEST_CHARACTERS);
@@ -255,14 +260,17 @@ export class Runner {
       else if (verdict === 'expired') this.#results.refuse(header.count);
       else {
         this.#results.repeat(verdict, header.count);
-        // The checksum included these results when the call was first applied, so it now gets only a fixed text.
+        // The checksum included these results when the call was first applied. For the repeat, add only a fixed text.
         if (header.session > 0) this.#sumInstead(before, 'repeated');
       }
     }
     assert(index === end && offset === section.length, `the batch at ${firstIndex} does not have ${count} entries`);
   }
 
-  /** Decides whether to apply a call. Session 0 asks for a new session, and the answer's index is that session's id. */
+  /**
+   * Decides whether to apply a call. A header with session 0 requests a new session. The index of its entry becomes the
+   * session's id, and the client receives it as `firstIndex`.
+   */
   #begin(header: SessionHeader, index: number): Verdict {
     if (header.session > 0) return this.#sessions.begin(header);
     this.#sessions.open(index, header.key);

@@ -1,11 +1,12 @@
 /**
  * Tracks which code runs the state machine, and decides which code upgrades in the log take effect. The decision
- * depends only on the log, so all workers decide alike.
+ * depends only on the log, so all workers make the same decision.
  *
  * A worker must not apply a log that is for another state machine. A machine's identity is its `name`. The log stores a
  * file name beside the hash of each bundle, but that is only a label: the same machine is `seats.ts` under tsx and
- * `seats.js` once compiled. So a worker loads the code that the log names, and compares the `name` in that code with
- * the name of its own machine. Engines and built-in state machines have no bundle, and their label is their name.
+ * `seats.js` once compiled. So a worker loads the bundle that the log refers to, and compares the `name` in that bundle
+ * with the name of its own machine. Engines and built-in state machines have no bundle. For them, the log stores the
+ * machine's name in place of the file name.
  */
 
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -21,7 +22,7 @@ export const areOtherMachines = (one: string | null, other: string | null): bool
 export function logIsForOtherMachine(logged: string, own: string): ScriptoriumError {
   const problem = `the log is for the state machine "${logged}", and this worker runs "${own}"`;
   const remedy =
-    'start it with the machine or engine with which the cluster began, and do not change the `name` of a machine';
+    "start the worker with the machine or engine that the cluster began with, and never change a machine's `name`";
   return new ScriptoriumError('CODE_MISSING', `${problem}; ${remedy}`);
 }
 
@@ -52,7 +53,7 @@ export class RunningCode {
     return this.#now;
   }
 
-  /** The code that runs now if the log names it, otherwise null. */
+  /** The code that runs now, if a log entry has recorded it. Otherwise null. */
   get logged(): MachineCode | null {
     return this.#isLogged ? this.#now : null;
   }
@@ -64,7 +65,7 @@ export class RunningCode {
   obeys(codeUpgrade: CodeUpgrade, index: number): boolean {
     const { from, to } = codeUpgrade;
     if (isNamingCommand(codeUpgrade)) {
-      // A naming command records which machine the log is for. Only the first counts; a new leader may write a second.
+      // A naming command records which machine the log is for. A new leader may write a second one, which is ignored.
       if (this.isNamed) return false;
       this.#checkName(to);
       this.#isNamed = to.hash === ANY_HASH;
@@ -86,7 +87,7 @@ export class RunningCode {
   #checkName(logged: MachineCode): void {
     const { name, isBundled: isOwnBundled } = this.#ownMachine;
     const isLoggedBundled = versionOf(logged) === null;
-    // For two bundles, the host compares the names later, when it loads the bundle that the log names.
+    // If both are bundles, `MachineHost` compares their names later, once it has loaded the logged bundle.
     if (isOwnBundled && isLoggedBundled) return;
     if (!isLoggedBundled && logged.file === name) return;
     // A snapshot from an earlier release may have a file name and no hash. Any bundled machine may continue from it.

@@ -15,18 +15,21 @@ import type { PieceReader } from './snapshot-format.ts';
 export const MAX_SESSIONS = 65_536;
 /**
  * Maximum memory of the table, not counting results. Beyond this limit or MAX_SESSIONS, the least recently used session
- * is forgotten. Results are not counted, because all versions of a state machine must forget the same sessions, and
- * their results may differ in size.
+ * is forgotten. Every version of a state machine must forget the same sessions. That is why results are not counted:
+ * their sizes may differ between versions.
  */
 const MAX_TABLE_BYTES = 64 * 1024 * 1024;
 /** The estimated memory of an answer without its results. */
 const ANSWER_BYTES = 200;
 /** The memory of one element of `Session.answers`, whether or not the element holds an answer. */
 const SLOT_BYTES = 8;
-/** Maximum distance between the number of a call and the number of the oldest call that its client still waits for. */
+/** Limits how far a call's number may run ahead of the oldest call that its client is still waiting for. */
 const MAX_SPAN = 256 * 1024;
 
-/** Maximum size of all results. Beyond it, the least recently used sessions lose results, but still detect repeats. */
+/**
+ * Maximum size of all kept results. Beyond it, the results of the least recently used sessions are dropped. Those
+ * sessions still detect repeated calls.
+ */
 export const MAX_RESULTS_BYTES = 64 * 1024 * 1024;
 /** The result of a command is not kept if it is larger than this. The command is still not applied twice. */
 export const MAX_KEPT_ANSWER_BYTES = 64 * 1024;
@@ -40,16 +43,19 @@ export interface KeptAnswer {
   readonly firstIndex: number;
   /** Number of log entries of the call. */
   readonly count: number;
-  /** The encoded results of the call; null if they take too much memory. */
+  /** The encoded results of the call; null if they were dropped to save memory. */
   results: Uint8Array | null;
 }
 
 interface Session {
-  /** A random number from the client, which each call repeats. It distinguishes equal session ids of two clusters. */
+  /**
+   * A random number that the client chooses, and sends with each call. Two clusters may give out the same session id,
+   * and the key tells such sessions apart.
+   */
   readonly key: number;
   /** The lowest call number that the client still waits for. Answers to earlier calls are no longer needed. */
   firstOpen: number;
-  /** The answer to call number `base + i` is at position i. A Map would be slower than applying a small command. */
+  /** The answer to call `base + i` is at position i. It is an array because a Map costs more than a small command. */
   answers: (KeptAnswer | undefined)[];
   base: number;
 }
@@ -105,7 +111,7 @@ export class Sessions {
     if (session === undefined) return;
     let kept: Uint8Array | null = null;
     if (end - start <= MAX_KEPT_ANSWER_BYTES) kept = this.#keep(results, start, end);
-    // The commands of one call may come from different callers, so drop only the results that are too large themselves.
+    // The commands of one call may come from different callers, so keep each result that is small enough on its own.
     else if (count > 1)
       kept = this.#keep(withoutLargeResults(results.subarray(start, end), count, MAX_KEPT_ANSWER_BYTES));
     this.#add(session, sequence - session.base, { firstIndex, count, results: kept });
@@ -159,12 +165,12 @@ export class Sessions {
     if (this.#resultsBytes > MAX_RESULTS_BYTES) this.#dropResults();
   }
 
-  /** Copies results. Successive calls often have equal short results, such as OK, and can share the copy. */
+  /** Returns a copy of the results. Successive calls with the same short result, such as OK, share one copy. */
   #keep(results: Uint8Array, start = 0, end = results.length): Uint8Array {
     const last = this.#lastKept;
     let equal = end - start === last.length && last.length <= MAX_SHARED_BYTES;
     for (let at = 0; equal && at < last.length; at++) equal = results[start + at] === last[at];
-    if (!equal) this.#lastKept = new Uint8Array(results.subarray(start, end)); // a Buffer would pin its 8 KiB pool
+    if (!equal) this.#lastKept = new Uint8Array(results.subarray(start, end)); // a Buffer would retain an 8 KiB pool
     return this.#lastKept;
   }
 
@@ -226,4 +232,4 @@ function decodeAnswer(reader: ByteReader): { readonly position: number; readonly
   return { position, answer: { firstIndex, count, results: reader.flag() ? reader.rest() : null } };
 }
 
-const damaged = (): Error => new Error('the snapshot has an impossible table of sessions');
+const damaged = (): Error => new Error('the snapshot contains an invalid session table');

@@ -18,7 +18,7 @@ export interface MachineBatch {
   readonly count: number;
   /** The encoded commands; null for a batch without commands, such as a no-op or a configuration. */
   readonly section: Uint8Array | null;
-  /** False if no caller waits for the results on this worker, so that they need not be sent back. */
+  /** False if no caller on this worker waits for the results. The thread then need not send the results back. */
   readonly wantsResults: boolean;
   /** The indexes of poison entries that an operator has told the cluster to skip. Their result is an error. */
   readonly skipped?: readonly number[] | undefined;
@@ -26,7 +26,7 @@ export interface MachineBatch {
   readonly opens?: number | undefined;
   /** Set if this batch ends a restore or a recovery. */
   readonly restored?: RestoreMark | undefined;
-  /** Set if this batch records the leader's major version of Node.js. A state hash is computed after such a batch. */
+  /** The leader's major version of Node.js, if this batch records it. A state hash is computed after such a batch. */
   readonly nodeMajor?: number | undefined;
   /** Set if this batch holds the state hash of an engine, such as Redis. */
   readonly engineHashes?: Uint8Array | undefined;
@@ -122,9 +122,9 @@ export interface CodeUpgradeTask {
   readonly program: Program;
   readonly home: string;
   readonly services: readonly string[] | undefined;
-  /** True if no command has come yet, so that the new state machine begins in its own initial state. */
+  /** True if no command has been applied yet. The new state machine then begins in its own initial state. */
   readonly isFirst: boolean;
-  /** The code that has run so far, as the log names it. */
+  /** The code that has run until this upgrade, as recorded in the log. */
   readonly from: MachineCode;
   /** The `name` of the state machine that has run so far; null if it has none. */
   readonly name: string | null;
@@ -152,7 +152,10 @@ export type Task =
   | CollectTask
   | InspectTask;
 
-/** The result of `StateMachine.report`. Null if there is no report, and the error's text if reporting has failed. */
+/**
+ * What the state machine reports to its services: the result of `StateMachine.report`. Null if there is no report. A
+ * string is the text of the error that `report` threw.
+ */
 export type Reports = Readonly<Record<string, unknown>> | string | null;
 
 /** An `ApplyOutcome` as a flat array, which is cheaper to send to the host. See flat-messages.ts. */
@@ -165,8 +168,9 @@ export type FlatResults = [
 ];
 
 /**
- * The outcome of a task, or an `error` that the thread has thrown. After an error, the thread takes no more tasks.
- * `FlatResults` carry no task number, and belong to the oldest unanswered `ApplyTask`. `moved` is a buffer to transfer.
+ * The thread's reply: the outcome of a task, or an `error` that the thread has thrown. After an error, the thread takes
+ * no more tasks. `FlatResults` have no task number, because they always answer the oldest unanswered `ApplyTask`.
+ * `moved` is a buffer in the outcome that is transferred instead of copied.
  */
 export type Reply =
   | FlatResults
@@ -192,7 +196,7 @@ export interface ApplyOutcome {
   readonly reports: Reports;
 }
 
-/** The answers to the first `count` queries of a `ReadTask`, at least one. The caller must resend the other queries. */
+/** The answers to the first `count` queries of a `ReadTask`, where `count` ≥ 1. The caller must resend the others. */
 export interface ReadOutcome {
   readonly count: number;
   readonly bytes: Uint8Array<ArrayBuffer>;
@@ -203,7 +207,8 @@ export interface ReadOutcome {
 export type SnapshotOutcome = { readonly block: Uint8Array<ArrayBuffer> | null } | { readonly failure: string };
 
 /**
- * The query with which the worker verifies snapshots, because many state machines answer an empty query with a summary
- * of their state. A state machine may also throw for it. The host recognizes this object, and does not log that error.
+ * The query with which the worker verifies snapshots. It is empty because many state machines answer an empty query
+ * with a summary of their state. Other state machines throw an error. The host recognizes this query by its object
+ * identity, and does not log such an error.
  */
 export const EMPTY_QUERY = new Uint8Array(0);

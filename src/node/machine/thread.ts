@@ -43,10 +43,13 @@ let runner: Runner | null = null;
 let crashLocation = new CrashLocation();
 let meter: MemoryMeter | null = null;
 let gauge = new MemoryGauge();
-/** The last snapshot that was begun. Null if an entry was applied since then. */
+/** The snapshot that was begun most recently. Applying an entry or loading code ends it, and resets this to null. */
 let snapshot: { readonly firstRun: number; readonly blocks: Generator<Uint8Array<ArrayBuffer>, void> } | null = null;
 
-/** The only task that the thread pool runs. It returns before `serve` blocks the thread to wait for messages. */
+/**
+ * The entry point of the thread, and the only task that its thread pool (machine-thread.ts) runs. `serve` blocks the
+ * thread while it waits for messages, so it is started only after this function has returned.
+ */
 export default function connect(mailbox: Mailbox): void {
   setImmediate(() => serve(mailbox).catch((error: unknown) => fail(mailbox.port, error)));
 }
@@ -72,7 +75,7 @@ const taskOf = (message: unknown): Task =>
 
 const flushed = (stream: NodeJS.WriteStream): Promise<unknown> => new Promise((resolve) => stream.write('', resolve));
 
-/** Loads code, which is asynchronous. Queries that arrive meanwhile are answered by the old state machine. */
+/** Loads code asynchronously. Queries that arrive during the load are answered by the old state machine. */
 function loadWhileServing(port: MessagePort, task: LoadTask | CodeUpgradeTask): Promise<LoadOutcome> {
   endSnapshot();
   let answer: (message: unknown) => void;
@@ -147,7 +150,7 @@ function handle(task: Task): Reply {
     case 'collect':
       return { run, outcome: meter?.collect() };
     default:
-      throw new Error(`a ${task.kind} came while other code was being loaded`);
+      throw new Error(`a ${task.kind} task arrived while other code was being loaded`);
   }
 }
 
@@ -156,12 +159,15 @@ function loaded(): Runner {
   return runner;
 }
 
-/** Closes an unfinished snapshot, so that it releases resources such as a cursor that would make commands fail. */
+/**
+ * Closes an unfinished snapshot, so that its generator releases its resources. For example, an open database cursor
+ * could make later commands fail.
+ */
 function endSnapshot(): void {
   try {
     snapshot?.blocks.return();
   } catch {
-    // The error can be ignored: a failing `snapshot` leaves the state unchanged, and nobody waits for its blocks.
+    // The error can be ignored: a failing `snapshot` leaves the state unchanged, and its blocks are no longer needed.
   }
   snapshot = null;
 }
@@ -201,8 +207,8 @@ function* metered(blocks: Iterable<Uint8Array>): Generator<Uint8Array, void> {
 }
 
 /**
- * Lowers the CPU priority, which on Linux affects only this thread. The new value is relative to the current priority.
- * A fixed value could be a raise for a process that already has a low priority, and a raise is not permitted.
+ * Lowers the CPU priority, which on Linux affects only this thread. The new priority is relative to the current one. A
+ * fixed priority might be higher than the one that the process already has, and raising a priority is not permitted.
  */
 function lowerPriority(): void {
   const { PRIORITY_BELOW_NORMAL, PRIORITY_LOW } = constants.priority;
@@ -259,7 +265,10 @@ const outcomeOf = (made: StateMachine | string): LoadOutcome =>
         requiredServices: made.requiredServices ?? [],
       };
 
-/** Returns the machine's name, or null. Other types are tolerated, since old code in a log may use `name` otherwise. */
+/**
+ * Returns the machine's name, or null if it has none. A `name` that is not a string is ignored, not refused, because
+ * old code in a log may use that property for something else.
+ */
 const nameOf = ({ name }: StateMachine): string | null => (typeof name === 'string' && name !== '' ? name : null);
 
 const kindOf = ({ snapshot }: StateMachine): StateKind => (snapshot === undefined ? 'single' : 'copied');
@@ -280,11 +289,11 @@ async function create({ kind, program, home, services }: LoadTask | CodeUpgradeT
 function whyUnserved({ requiredServices, report }: StateMachine, services: LoadTask['services']): string | null {
   if (requiredServices === undefined) return null;
   if (!Array.isArray(requiredServices) || requiredServices.some((name) => typeof name !== 'string'))
-    return 'its requiredServices is no array of names';
-  if (types.isAsyncFunction(report)) return 'its report is async; it must return its result at once, not a promise';
+    return 'its `requiredServices` must be an array of names';
+  if (types.isAsyncFunction(report)) return 'its `report` is async; it must return its result directly, not a promise';
   const missing = requiredServices.find((name) => services?.includes(name) === false);
   if (missing === undefined) return null;
-  const remedy = 'start every worker with it in the option `services`';
+  const remedy = 'add the service to the option `services` of every worker';
   return `it requires the service ${missing}, which this worker lacks; ${remedy}`;
 }
 
@@ -300,11 +309,11 @@ function createChecked(factory: unknown, settings: MachineSettings | undefined):
     throw error;
   }
   if (typeof machine?.apply !== 'function' || typeof machine.read !== 'function')
-    return 'what its factory makes has no apply or no read';
+    return 'the object that its factory returns must have the methods `apply` and `read`';
   if ((typeof machine.snapshot === 'function') !== (typeof machine.restore === 'function'))
-    return 'what its factory makes has only one of snapshot and restore; it needs both or neither';
+    return 'the object that its factory returns has only one of `snapshot` and `restore`; it needs both or neither';
   const asynchronous = METHODS.find((name) => types.isAsyncFunction(machine[name]));
   return asynchronous === undefined
     ? machine
-    : `its ${asynchronous} is async; it must return its result at once, not a promise`;
+    : `its \`${asynchronous}\` is async; it must return its result directly, not a promise`;
 }

@@ -5,9 +5,15 @@
 import { codeOfThrown, type ThrownCode } from '../../wire/thrown-error.ts';
 import { MAX_ERROR_CHARACTERS, textOf } from './result-writer.ts';
 
-/** Mapping a stack to its sources is slow, so only one error of each kind is recorded per this much log time. */
+/**
+ * Mapping a stack to its sources is slow, so only one error of each kind is recorded in each span of this length. Spans
+ * are measured in log time, that is, by the timestamps of the batches.
+ */
 const SPAN_MILLIS = 60_000;
-/** The most kinds that are recorded per span. Errors without a `code` are probably bugs, and get twice this limit. */
+/**
+ * Once this many kinds of error are recorded in a span, further kinds are ignored. Errors without a `code` are probably
+ * bugs, so they are still recorded until there are twice as many kinds.
+ */
 const MAX_KINDS = 32;
 const NONE: readonly ThrownError[] = [];
 

@@ -1,7 +1,7 @@
 /**
- * Detects a state machine that is stuck, as in an endless loop (M03). The watchdog checks for progress every half
- * deadline, and fires after two consecutive checks without progress. One check would not be enough, because it can also
- * fail when the whole process was merely paused (P18).
+ * Detects a state machine that is stuck, for example in an endless loop (M03). The watchdog checks for progress twice
+ * per deadline, and fires after two consecutive checks without progress. One check would not be enough, because a check
+ * also finds no progress if the whole process was merely paused (P18).
  */
 export class Watchdog {
   readonly #timer: NodeJS.Timeout;
@@ -11,7 +11,7 @@ export class Watchdog {
   #isSet = true;
   #hasProgressed = false;
 
-  /** `place` identifies the running command. `expired` is called if that stays the same for `deadlineMillis`. */
+  /** `place` identifies the running command. `expired` is called if the same command runs for `deadlineMillis`. */
   constructor(deadlineMillis: number, place: () => string, expired: () => void) {
     let before = '';
     this.#timer = setTimeout(() => {
@@ -27,7 +27,7 @@ export class Watchdog {
     this.#timer.unref();
   }
 
-  /** Restarts the deadline when the state machine gets or finishes a task. `busy`: some tasks are still unfinished. */
+  /** Restarts the deadline. Call it when the state machine gets or finishes a task. `busy` is true if tasks remain. */
   progress(busy: boolean): void {
     this.#busy = busy;
     this.#hasProgressed = true;

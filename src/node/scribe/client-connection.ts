@@ -17,7 +17,10 @@ import { MAX_BLOCK_REQUESTS, SNAPSHOT_BLOCK_BYTES } from '../../wire/snapshot.ts
 import type { RangeReceiver } from './blobs/range-reads.ts';
 import type { BlobService } from './blobs/service.ts';
 
-/** Slow requests are refused while more bytes than this wait to be sent, because a full send queue closes the link. */
+/**
+ * Requests that need the disk are refused while more than this many bytes wait to be sent on the link. Their answers
+ * could overflow the send queue, which would close the link.
+ */
 const MAX_ANSWERS_BYTES = MAX_BLOCK_REQUESTS * SNAPSHOT_BLOCK_BYTES;
 
 /** The requests that a scribe's host answers, because they concern the disk and the process. */
@@ -54,7 +57,10 @@ export function openClientConnection(link: Link, backend: ScribeBackend, protoco
   const overloaded = (): ScriptoriumError =>
     new ScriptoriumError('OVERLOADED', `${outstanding} requests are unanswered on this link`);
   const isCrowded = (): boolean => link.outboxBytes > MAX_ANSWERS_BYTES;
-  /** Starts `work`, which must send the answer, unless the link is overloaded. If `work` fails, sends its error. */
+  /**
+   * Starts `work`, or refuses the request if the link is overloaded. `work` must send the answer. If it rejects, its
+   * error is sent as the answer.
+   */
   const begin = (request: number, work: () => Promise<void>): void => {
     if (outstanding >= MAX_BLOCK_REQUESTS || isCrowded()) {
       refuse(request, overloaded());
@@ -111,7 +117,7 @@ export function openClientConnection(link: Link, backend: ScribeBackend, protoco
             const reply = await blobs.call(message, receiverOf(request));
             if (reply !== null) answer({ request, ...reply });
           });
-        else refuse(request, new ScriptoriumError('NOT_LEADER', 'this is a scribe; ask a worker'));
+        else refuse(request, new ScriptoriumError('NOT_LEADER', 'this is a scribe; send the request to a worker'));
     }
   };
 

@@ -1,9 +1,10 @@
 /**
- * The free space of a scribe's disk. It lies in three places: in the file system, in segment files that the journal
- * keeps for reuse, and in a reserve file, which holds room for the snapshot that will free a full disk.
+ * Tracks the free space of a scribe's disk. That space is in three places: in the file system, in segment files that
+ * the journal keeps for reuse, and in a reserve file, which holds room for the snapshot that will free a full disk.
  *
- * All logs on a disk would share this space, so the budget belongs to the scribe's host (host.ts). A log uses it to
- * measure and to reserve space. The log itself decides what to do about a shortage (retention/log-start.ts).
+ * The budget belongs to the scribe's host (host.ts) and not to its log, because if a scribe had several logs, they
+ * would share the disk. The log uses the budget to measure and to reserve space, but decides itself what to do about a
+ * shortage (retention/log-start.ts).
  */
 
 import type { Clock } from '../../base/clock.ts';

@@ -15,7 +15,7 @@ const MIN_FREE_BYTES = 256 * 1024 * 1024;
 export class DiskProber {
   readonly #directory: string;
   readonly #folder: string;
-  /** The running probe, or null. Concurrent callers share it, because two probes at once would slow each other down. */
+  /** The running probe, or null. Concurrent callers share it, because two probes would slow each other down. */
   #work: Promise<DiskProbe> | null = null;
 
   constructor(directory: string) {
@@ -42,7 +42,7 @@ export class DiskProber {
 
   async #run(): Promise<DiskProbe> {
     if (((await freeBytes(this.#directory)) ?? MIN_FREE_BYTES) < MIN_FREE_BYTES)
-      throw new ScriptoriumError('NO_SPACE', 'the disk was not measured, as less than 256 MiB are free; make room');
+      throw new ScriptoriumError('NO_SPACE', 'measuring the disk requires 256 MiB of free space; free some space');
     try {
       await mkdir(this.#folder, { recursive: true, mode: 0o700 }).catch((cause: unknown) => {
         throw cannotMake(this.#folder, cause);

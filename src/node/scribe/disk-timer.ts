@@ -1,4 +1,4 @@
-/** Measures how long small synced writes take on the disk of a running scribe, beside its journal. */
+/** Measures how long small synced writes take on a running scribe's disk, using a scratch file next to the journal. */
 import { open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pause, systemClock } from '../../base/clock.ts';
@@ -14,7 +14,10 @@ const TIMEOUT_MILLIS = 1000;
 
 export class DiskTimer {
   readonly #path: string;
-  /** The running series of writes, or null. Callers share it, because each write that hangs blocks one more thread. */
+  /**
+   * The running series of writes, or null. Concurrent calls of `measure` share one series. On a hanging disk, each
+   * further series would block another thread of Node's thread pool.
+   */
   #work: Promise<void> | null = null;
   /** The duration of each finished write of the series. */
   #micros: number[] = [];
@@ -27,7 +30,7 @@ export class DiskTimer {
 
   /**
    * Returns the median and the longest duration of a few writes, after 1 s at most. Rejects with NO_SPACE, READ_ONLY or
-   * BAD_OPTION if the scribe cannot write beside its journal.
+   * BAD_OPTION if the scratch file cannot be written.
    */
   async measure(): Promise<DiskTimes> {
     this.#work ??= this.#write().finally(() => {
@@ -50,7 +53,7 @@ export class DiskTimer {
         for (let count = 0; count <= WRITES; count += 1) {
           this.#begunAt = systemClock.now();
           await file.write(BLOCK, 0, BLOCK.length, 0);
-          await file.datasync(); // opening with O_DSYNC would not do: some file systems ignore that flag
+          await file.datasync(); // O_DSYNC is not enough, because some file systems ignore that flag
           if (count > 0) this.#micros.push((systemClock.now() - this.#begunAt) * 1000);
         }
       } finally {

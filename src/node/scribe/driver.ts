@@ -7,8 +7,8 @@
  * stores and acknowledges appends without JavaScript. Such a loan is called a grant. Before each event, the driver
  * revokes the grant and tells the core what the fast path has done. So the two never write to the log at the same time.
  *
- * If a write fails for any reason but a lack of space or of file descriptors, the driver stops for good, so that the
- * scribe acknowledges nothing that may be lost (R30). space-queue.ts handles the shortages.
+ * If a write fails, the driver stops permanently, so that the scribe never acknowledges data that may be lost (R30).
+ * The exception is a shortage of disk space or file descriptors, after which space-queue.ts retries the write.
  */
 
 import type { NativeLink } from '../../base/addon/addon.ts';
@@ -49,7 +49,7 @@ interface FastPathOptions {
   linkTo(leader: PeerKey): NativeLink | null;
   /** Called with the duration of each group commit of the fast path. Must not call the driver. */
   synced(micros: number): void;
-  /** Called a few times a second while the fast path may have moved the log. */
+  /** Called a few times a second during a grant, because the fast path may have appended to the log. */
   moved(): void;
 }
 
@@ -62,9 +62,9 @@ export interface ScribeDriverOptions {
   send(to: PeerKey, message: Message): boolean;
   /** If absent, there is no fast path, and the core handles every message. */
   readonly fastPath?: FastPathOptions;
-  /** Keep links to the scribes at these addresses, to read log entries from them (R16). */
+  /** Called with the addresses of the scribes to which links must be kept open, to read log entries from them (R16). */
   want(addresses: ReadonlySet<string>): void;
-  /** Called when a write has failed for good. The driver has already stopped. */
+  /** Called when a write has failed permanently. The driver has already stopped. */
   failed(error: unknown): void;
   /** Called when a good copy of the damaged entries `from` to `to` has become durable. */
   repaired(from: number, to: number): void;
@@ -91,7 +91,7 @@ export class ScribeDriver {
   #grantedMillis: number | null = null;
   #cancelRenewal: (() => void) | null = null;
   #whyNoFastPath: string | null = null;
-  /** The configuration to whose scribes the driver keeps links; null until it first needed a link to another scribe. */
+  /** The configuration that was current at the last call of `#wantPeers`; null before the first call. */
   #dialledIn: Configuration | null = null;
 
   constructor(options: ScribeDriverOptions) {
@@ -115,7 +115,8 @@ export class ScribeDriver {
   }
 
   /**
-   * Why the last attempt to start the fast path failed; null if it did not fail. The core then handles all messages.
+   * Why the last attempt to start the fast path failed; null if it did not fail. After a failure, the core handles all
+   * messages.
    */
   get whyNoFastPath(): string | null {
     return this.#whyNoFastPath;
@@ -206,7 +207,8 @@ export class ScribeDriver {
   }
 
   /**
-   * Removes the writes up to `writeSequence` from the list. Returns the core's number of the last; 0 if there is none.
+   * Removes the writes up to `writeSequence` from `#unfinished`. Returns the core's number of the last removed write,
+   * or 0 if none was removed.
    */
   #finish(writeSequence: number): number {
     const unfinished = this.#unfinished;
@@ -218,7 +220,7 @@ export class ScribeDriver {
     return unfinished.splice(0, done).at(-1)?.write ?? 0;
   }
 
-  /** Reports to the core each repair whose good copy is durable, now that the records up to `writeSequence` are. */
+  /** Reports the finished repairs to the core: those whose good copy is in the records up to `writeSequence`. */
   #repairsDurable(writeSequence: number): void {
     for (
       let next = this.#repairs[0];
@@ -229,7 +231,7 @@ export class ScribeDriver {
       this.#repairs.shift();
       const range = { from: batch.firstIndex, to: lastIndex(batch) };
       this.step({ kind: 'repaired', batch });
-      this.damaged(range); // the new copy may have been damaged before this was reported
+      this.damaged(range); // the new copy may already be damaged too
       this.#options.repaired(range.from, range.to);
     }
   }
@@ -271,13 +273,13 @@ export class ScribeDriver {
       this.#store.read(read, (batches) => this.step({ kind: 'logRead', token: read.token, batches }));
   }
 
-  /** Stop for good after a failed write. Otherwise, the scribe might acknowledge entries that it has not stored. */
+  /** Stops permanently after a failed write. Otherwise the scribe might acknowledge entries that it has not stored. */
   #giveUp(error: unknown): void {
     this.stop();
     this.#options.failed(error);
   }
 
-  /** Write one record to the log store. Returns false if the disk is full or too many files are open. */
+  /** Writes one record to the log store. Returns false if the disk is full or too many files are open. */
   #persist(persist: Persist): boolean {
     assert(this.#grantedMillis === null, 'the driver and the fast path never write to the log at the same time');
     try {
@@ -302,7 +304,10 @@ export class ScribeDriver {
     }
   }
 
-  /** True if a damaged batch is readable again: the journal had copied it to a newer file before the damage. */
+  /**
+   * True if the journal no longer lists the batch as damaged, although no repair of it is pending. This happens if
+   * journal compaction had copied the batch to a newer file before the old file was damaged.
+   */
   #isHealed({ firstIndex }: Batch): boolean {
     return (
       !this.#repairs.some(({ batch }) => batch.firstIndex === firstIndex) &&
@@ -311,8 +316,8 @@ export class ScribeDriver {
   }
 
   /**
-   * Keeps links to the other scribes of the current configuration, and to no former member. Scribes rarely talk to each
-   * other, so this is first called when a message to another scribe has found no link.
+   * Keeps links open to the other scribes of the current configuration, but not to former members. Scribes rarely talk
+   * to each other, so this is first called when a message to another scribe cannot be sent for lack of a link.
    */
   #wantPeers(): void {
     this.#dialledIn = this.#core.peers.configuration;

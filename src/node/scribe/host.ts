@@ -2,12 +2,12 @@
  * A scribe is split into a host and a log. The host owns the resources: the journal with its lock and its settings, the
  * kept segments, the budget of disk space, the certificates and the port. It knows nothing of terms, votes or leaders.
  * Those belong to the log (log.ts), which uses the host's resources through the interface in log-host.ts. The design
- * allows several logs on one host, but a scribe runs only one.
+ * allows several logs on one host, but a scribe currently runs only one.
  *
  * node.ts starts a scribe in three stages: it opens the host, attaches a log, and calls `listen` to open the port.
  * After any of these stages, `close` releases everything in a fixed order: the logs stop answering, the connections
- * close, the writes of blobs finish, and the journal closes. The journal must be last, because its lock also protects
- * the blobs.
+ * close, pending blob writes finish, and the journal closes. The journal must close last, because its lock on the
+ * directory also protects the blobs.
  */
 
 import type { Alarm } from '../../base/alarms/alarms.ts';
@@ -48,7 +48,7 @@ type HostOptions = SharingSecurity<ScribeNodeOptions>;
 const FREE_SEGMENTS = 16;
 
 /**
- * The receivers of the journal's events. They are created first, because the journal can report events while it opens.
+ * The receivers of the journal's events. They are created before the journal, which can report events while it opens.
  */
 class Observers implements JournalRoutes {
   readonly logs = new Map<number, HostedLog>();
@@ -100,7 +100,7 @@ export class ScribeHost implements LogHost {
   readonly diskRequests: DiskRequests;
   readonly metrics: ScribeMetrics;
   readonly logger: Logger;
-  /** Resolves with the error when the journal, a write of a log, or an assertion has failed. */
+  /** Resolves with the error if the journal fails, a log's write fails, or an assertion fails. */
   readonly failed: Promise<unknown>;
   readonly #options: HostOptions;
   readonly #certificates: OpenedSecurity;
@@ -144,7 +144,7 @@ export class ScribeHost implements LogHost {
     const observers = new Observers(options);
     const certificates = await openServerSecurity(options);
     try {
-      // Bad options are refused before the directory is touched.
+      // Called only to validate the timing options, so that bad options are refused before the directory is touched.
       scribeTiming(options, 0);
       const transport = await selectTransport(
         options.transport ?? 'auto',
@@ -180,7 +180,8 @@ export class ScribeHost implements LogHost {
   }
 
   /**
-   * `host:port` on which this scribe listens. If the system is to pick the port, it is 0 until `listen` has resolved.
+   * `host:port` on which this scribe listens. If the option `port` is 0, the operating system picks a port, and this
+   * address shows port 0 until `listen` has resolved.
    */
   get address(): string {
     return this.#address;
@@ -208,7 +209,8 @@ export class ScribeHost implements LogHost {
   }
 
   /**
-   * Stops the scribe from answering, because its memory cannot be trusted. The code that awaits `failed` calls `close`.
+   * Stops the scribe from answering, because after a failed assertion its in-memory state cannot be trusted. The rest
+   * of the shutdown is left to the code that awaits `failed`, which calls `close`.
    */
   #assertionFailed(error: Error): void {
     this.fail(error);
@@ -217,7 +219,7 @@ export class ScribeHost implements LogHost {
       try {
         log.halt();
       } finally {
-        log.disconnect().catch(() => {}); // `close` disconnects again, and reports an error
+        log.disconnect().catch(() => {}); // `close` calls `disconnect` again, and reports any error
       }
     }
   }

@@ -1,12 +1,12 @@
 /**
  * Distributes the events of a scribe's journal: records became durable, damage was found, the disk is full, or the
- * journal failed. A journal has one set of callbacks, however many logs it holds. It may call them before any log is
- * running, because recovery can already find damage or a lack of space. So the scribe's host (host.ts) owns the
- * callbacks.
+ * journal failed. A journal has one set of callbacks, however many logs it holds. The journal may call them before any
+ * log is running, because its recovery can already find damage or a lack of space. So the callbacks belong to the
+ * scribe's host (host.ts), not to a log.
  *
- * Each event is logged and counted here, once. Damage is passed to the log that has the damaged entries. Durability and
- * failure are passed to every log, because all logs share one sequence of records. A log that is attached later misses
- * nothing: it has not written anything yet, and it asks the journal for the known damage when it starts.
+ * Each event is reported to the logger and the metrics here, once. Damage is passed to the log that has the damaged
+ * entries. Durability and failure are passed to every log, because all logs share one sequence of records. A log that
+ * starts after an event misses nothing: it has not written anything yet, and it asks the journal for the known damage.
  */
 
 import type { ScriptoriumError } from '../../base/errors.ts';
@@ -18,7 +18,8 @@ import type { ScribeMetrics } from './metrics.ts';
 /** The part of a log that receives the journal's events. */
 export interface JournalListener {
   /**
-   * True while the native fast path stores this log's appends. The log then counts the durations of the fsyncs itself.
+   * True while the native fast path stores this log's appends. The log then records the durations of the fsyncs in the
+   * metrics itself, so this file must not record them again.
    */
   readonly isOnFastPath: boolean;
   /** Called when all records up to `writeSequence` are durable. The newest write took `micros` microseconds. */
@@ -30,7 +31,7 @@ export interface JournalListener {
 }
 
 export interface JournalRoutes {
-  /** The logs that are running, by their number in the journal. It is read anew for each report. */
+  /** The logs that are running, by their number in the journal. The map may change; it is read for each event. */
   readonly logs: ReadonlyMap<number, JournalListener>;
   readonly metrics: ScribeMetrics;
   readonly logger: Logger;
@@ -50,7 +51,7 @@ export function routeJournalEvents(routes: JournalRoutes): JournalCallbacks {
     onDurable: (writeSequence, micros) => durable(routes, writeSequence, micros),
     onDamage: (range) => damaged(routes, range),
     onSpace: (shortage) => spaceChanged(routes, shortage),
-    onWaiting: (reason) => routes.logger.warn({ reason }, 'waiting for the disk before the log is read'),
+    onWaiting: (reason) => routes.logger.warn({ reason }, 'waiting for unfinished disk writes before reading the log'),
     onFailure: (error) => failed(routes, error),
   };
 }
@@ -75,8 +76,8 @@ function spaceChanged(routes: JournalRoutes, shortage: ScriptoriumError | null):
     metrics.history.note('fault', { detail: 'there is room for the log again' });
   } else {
     const { message, code } = shortage;
-    const why = code === 'NO_SPACE' ? 'the disk is full' : 'no further file can be opened';
-    logger.error({ error: message, code }, `${why}; soon nothing new is stored until there is room`);
+    const why = code === 'NO_SPACE' ? 'the disk is full' : 'no more files can be opened';
+    logger.error({ error: message, code }, `${why}; this scribe will soon stop storing entries until that is fixed`);
     metrics.history.note('fault', { detail: why });
   }
   routes.spaceChanged();
@@ -84,7 +85,7 @@ function spaceChanged(routes: JournalRoutes, shortage: ScriptoriumError | null):
 
 function failed(routes: JournalRoutes, error: ScriptoriumError): void {
   const { logs, metrics, logger } = routes;
-  logger.error({ error: error.message, code: error.code }, 'the journal failed; this scribe is silent from now on');
+  logger.error({ error: error.message, code: error.code }, 'the journal failed; this scribe acknowledges nothing more');
   metrics.history.note('fault', { detail: "the scribe's journal failed" });
   for (const log of logs.values()) log.journalFailed();
   routes.failed(error);

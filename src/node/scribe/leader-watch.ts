@@ -1,7 +1,7 @@
 /**
- * Reports two things to the operator: a new leader, and a worker that has sent a term so far ahead that the scribe
- * refuses to believe it. The protocol core does no I/O and cannot report them itself. So this class inspects the core
- * after each message, and records any change in the scribe's event history and alarms.
+ * Reports two events on a scribe to the operator: a new leader, and a message that the scribe ignored because its term
+ * was implausibly far ahead. The protocol core does no I/O and cannot report them itself. So this class inspects the
+ * core after each message, and records any change in the scribe's event history and alarms.
  */
 
 import { FAULTY_PEER, NOTABLE_MILLIS } from '../../base/alarms/kinds.ts';
@@ -24,9 +24,9 @@ export class LeaderWatch {
     const { alarms, history } = this.#metrics;
     if (disbelieved !== this.#disbelieved && disbelieved !== null) {
       const { workerId, address } = disbelieved;
-      const what = `worker ${workerId} at ${address} names a term far ahead, and is not believed`;
+      const what = `worker ${workerId} at ${address} sent a term far ahead of this scribe's; the message was ignored`;
       alarms.raise(FAULTY_PEER, what, { key: `term of ${workerId}`, forMillis: NOTABLE_MILLIS });
-      history.note('fault', { detail: `worker ${workerId} names a term far ahead` });
+      history.note('fault', { detail: `worker ${workerId} sent a term far ahead` });
     }
     this.#disbelieved = disbelieved;
     if (leader === this.#leader) return;

@@ -49,18 +49,20 @@ export interface LogHost {
   readonly transport: Transport;
   readonly security: Security;
   /**
-   * `host:port` at which others reach this scribe. If the system is to pick the port, it is 0 until the port is open.
+   * The `host:port` at which others reach this scribe. If the operating system chooses the port, the port number is 0
+   * until the scribe is listening.
    */
   readonly reachedAt: string;
-  /** Answers those requests of a client that concern the disk, whichever log the client has connected to. */
+  /** Answers client requests that concern the whole disk rather than a particular log. */
   readonly diskRequests: DiskRequests;
   readonly metrics: ScribeMetrics;
   readonly logger: Logger;
   /**
-   * Registers the log with the number `sublog`. The host then passes it the journal's events, and stops it on close.
+   * Registers `log` under the number `sublog`. The host then passes the journal's events to the log, and stops the log
+   * when the host closes.
    */
   attach(sublog: number, log: HostedLog): void;
-  /** Reports that a write of the log has failed for good. The scribe must then be stopped. */
+  /** Reports that a write of the log has failed permanently. The scribe must then be stopped. */
   fail(error: unknown): void;
   status(): StatusOfHost;
 }
@@ -75,7 +77,7 @@ export interface HostedLog extends JournalListener {
   listening(): void;
   /** Called every few seconds while the port is open, so that the log can record its progress. */
   sample(): void;
-  /** Called each time the free space was read, which is at least every few seconds while the port is open. */
+  /** Called after each measurement of free disk space, so at least every few seconds while the port is open. */
   spaceMeasured(): void;
   /** The first stage of a shutdown: the log stops answering messages, and starts no new work. */
   halt(): void;

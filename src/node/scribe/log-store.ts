@@ -1,7 +1,7 @@
 /**
- * Stores one log of a scribe in the journal. A journal can hold several logs, and tells them apart by a number. A
- * `JournalStore` is the only part of a log that uses this number: the driver, the blob store and retention all reach
- * the journal through it. The simulator of the protocol replaces this store with a simulated disk.
+ * Stores one log of a scribe in the journal. A journal can hold several logs (sublogs), each with its own number. Only
+ * `JournalStore` uses that number: the log's driver, blob store and retention all reach the journal through this class.
+ * The simulator of the protocol replaces it with a simulated disk.
  */
 
 import type { BatchLocation, NativeLink } from '../../base/addon/addon.ts';
@@ -28,24 +28,24 @@ export interface IndexRange {
 
 export interface LogStore extends FreeSpace {
   /**
-   * Write one record and return its number. Records become durable in order. Throws BAD_OPTION, BAD_BATCH, OVERLOADED,
-   * NO_SPACE, JOURNAL_FAILED or CLOSED.
+   * Writes one record and returns its write sequence number. Records become durable in order. Throws BAD_OPTION,
+   * BAD_BATCH, OVERLOADED, NO_SPACE, JOURNAL_FAILED or CLOSED.
    */
   write(persist: Persist): number;
   /** False if the entry `index` lies inside a batch. The log can be truncated only where a batch begins. */
   canTruncateFrom(index: Index): boolean;
   /**
-   * Write a good copy of a damaged log batch and return the copy's record number. Throws BAD_OPTION if the batch is not
-   * damaged; BAD_BATCH, OVERLOADED, NO_SPACE, JOURNAL_FAILED or CLOSED.
+   * Writes a good copy of a damaged batch, and returns the copy's write sequence number. Throws BAD_OPTION if the batch
+   * is not damaged; BAD_BATCH, OVERLOADED, NO_SPACE, JOURNAL_FAILED or CLOSED.
    */
   repair(batch: Batch): number;
-  /** Read durable batches from the log. `done` is called later. If the read failed, it gets an empty list. */
+  /** Reads durable batches from the log, and later passes them to `done`. If the read fails, passes an empty list. */
   read(request: ReadLog, done: (batches: readonly Batch[]) => void): void;
   /** The log entries that cannot be read from the disk now (R29). */
   damage(): readonly IndexRange[];
 }
 
-/** The methods of the journal that one log may call. The other methods affect all logs, so only the host calls them. */
+/** The journal's methods that one log may call. The others affect all logs, so only the scribe's host calls them. */
 export type SharedJournal = Pick<
   Journal,
   | 'identity'
@@ -237,8 +237,9 @@ export class JournalStore implements LogStore {
   }
 
   read({ from, to, maxBytes, stubsThrough = 0 }: ReadLog, done: (batches: readonly Batch[]) => void): void {
-    // Up to `stubsThrough`, the reader wants stubs: batches without their out-of-line values and plans. A read of stubs
-    // must therefore end before the first such batch after that index, which the reader needs in full.
+    // Bulk batches, which carry out-of-line values or plans, are wanted as stubs up to `stubsThrough`, and in full
+    // after it. `readStubs` turns all of them into stubs, so cut its result off before the first bulk batch after that
+    // index.
     const firstBulk = (after: number): number => this.findBulk(after + 1, to)?.index ?? to + 1;
     const asStubs = from <= stubsThrough;
     const last = asStubs ? firstBulk(stubsThrough) - 1 : to;
@@ -276,7 +277,7 @@ export class JournalStore implements LogStore {
     return this.#journal.stats();
   }
 
-  /** Reads a configuration from the log. Returns null if it is damaged: another scribe then sends a copy (R29). */
+  /** Reads a configuration from the log. Returns null if it is damaged; another scribe will then send a copy (R29). */
   async #readConfiguration(index: Index): Promise<FoundConfiguration['configuration']> {
     try {
       const [batch] = decodeBatches(await this.readBytes(index, 1));
@@ -284,7 +285,7 @@ export class JournalStore implements LogStore {
     } catch (error) {
       // The checksum was right, so a batch that cannot be decoded is not damaged. It has an unknown format.
       if (isScriptoriumError(error) && error.code === 'BAD_BATCH') {
-        const why = `a newer version has written the configuration at entry ${index}; start that version on this directory`;
+        const why = `the configuration at entry ${index} was written by a newer version; run that version on this directory`;
         throw new ScriptoriumError('UNSUPPORTED_FORMAT', why, { cause: error });
       }
       if (!this.damage().some(({ from, to }) => from <= index && index <= to)) throw error;

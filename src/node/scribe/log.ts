@@ -3,10 +3,10 @@
  * port belong to the other part, the host (host.ts), which this class uses through the interface in log-host.ts.
  *
  * Four components do the work, and this class connects them:
- * - The links (net/links) bring the messages of workers and of other scribes.
+ * - The links (net/links) deliver the messages from workers and from other scribes.
  * - The driver (driver.ts) gives the messages to the protocol core, and writes the core's records to the journal.
- * - The blob store (blobs/) keeps the snapshots, code and data blobs that the entries refer to, and fetches missing
- *   ones.
+ * - The blob store (blobs/) keeps the snapshots, code and data blobs that the entries refer to. It fetches any that are
+ *   missing from other scribes.
  * - Retention (retention/) drops the start of the log once a snapshot covers it.
  *
  * The components call each other. So `open` first does all the reading from the disk, and the constructor then creates
@@ -43,7 +43,7 @@ import { LogStart } from './retention/log-start.ts';
 import { TimeSignal } from './time-signal.ts';
 import { WorkerSearch } from './worker-search.ts';
 
-/** Those options of a scribe that concern a log. */
+/** The options of a scribe that concern its log. */
 type LogOptions = Pick<
   ScribeNodeOptions,
   'electionTimeoutMillis' | 'maxLeaseMillis' | 'maxUnarchivedBytes' | 'maxLocalBytes'
@@ -73,10 +73,11 @@ export class ScribeLog implements HostedLog {
   readonly #holds = new Holds(systemClock);
   readonly #readiness = new ScribeReadiness();
   /**
-   * The addresses that this log dials: scribes to read entries from, and workers that do not know where it has moved.
+   * The addresses that this log dials: scribes to read entries from, and workers that must be told that this scribe has
+   * moved to a new address (worker-search.ts).
    */
   readonly #dialled: Record<'scribes' | 'workers', Iterable<string>> = { scribes: [], workers: [] };
-  /** The newest snapshot that was recorded in the event history or found at startup; undefined if there is none. */
+  /** The newest snapshot that is already in the event history or existed at startup; undefined if there is none. */
   #notedSnapshot: ObjectId | undefined;
 
   /** Components that may reject the recovered state are created first, so that a throw leaves no timer running. */
@@ -98,7 +99,7 @@ export class ScribeLog implements HostedLog {
   }
 
   /**
-   * Recovers the log with the number `sublog`, and attaches it to the host, which stops it when it closes.
+   * Recovers the log with the number `sublog`, and attaches it to the host. Closing the host stops the log.
    * Rejects with UNSUPPORTED_FORMAT, or with an error of the journal or of the file system.
    */
   static async open(sublog: number, host: LogHost, options: LogOptions): Promise<ScribeLog> {
@@ -120,7 +121,7 @@ export class ScribeLog implements HostedLog {
     return this.#driver.core.configuration.configuration;
   }
 
-  /** The status of the scribe: that of this log, followed by that of its host. */
+  /** Returns the status of the scribe, which combines the status of this log with that of its host. */
   status(): ScribeStatus {
     const { hardState, tail, durableTail, commit, configuration, membershipState, leader, damaged, following } =
       this.#driver.core;
@@ -155,7 +156,7 @@ export class ScribeLog implements HostedLog {
     };
   }
 
-  // What the host calls. `HostedLog` describes each of these.
+  // Methods that the host calls. They are documented in `HostedLog`.
 
   get isOnFastPath(): boolean {
     return this.#driver.isGranted;
@@ -238,9 +239,9 @@ export class ScribeLog implements HostedLog {
   }
 
   /**
-   * Sends a message of the core. A joining scribe holds back its replies to appends until it has also fetched the code
-   * and the data blobs that the log refers to. Those replies get it promoted to a voter, after which the scribes that
-   * it replaces may be removed, together with their copies of the blobs.
+   * Sends a message of the core. A joining scribe withholds its replies to appends until it has also fetched the code
+   * and the data blobs that the log refers to. Those replies would make the leader promote it to a voter. The scribes
+   * that it replaces could then be removed, and their copies of the blobs would be lost.
    */
   #send(to: PeerKey, message: Message): boolean {
     const isHeldBack = message.kind === 'appendReply' && !this.#blobs.repair.hasCaughtUp && this.#isJoining();
@@ -267,7 +268,7 @@ export class ScribeLog implements HostedLog {
       log: logger,
       clock: systemClock,
       configuration: () => this.configuration,
-      copyFrames: false, // no copy is needed here: the journal copies received batches at once
+      copyFrames: false, // no copy is needed here: the journal copies received batches immediately
       handlers: {
         linkUp: (from, peer) => this.#linkUp(from, peer),
         linkDown: (from) => this.#linkDown(from),
@@ -300,7 +301,8 @@ export class ScribeLog implements HostedLog {
     this.#leaderWatch.observe(this.#driver.core);
     this.#blobs.logChanged();
     if (message.kind === 'read') this.#holds.reads(from, message.prev.index);
-    // In these two cases the log alone cannot bring this scribe up to date. It needs a snapshot from its peers.
+    // If the entries that this scribe needs were dropped, or its configuration is unreadable, the log alone cannot
+    // bring it up to date. It needs a snapshot from the other scribes.
     if (message.kind === 'readReply' && message.outcome === 'gone') this.#blobs.missed();
     if (message.kind === 'configurationNotice' && this.#driver.core.membershipState === 'unsure') this.#blobs.missed();
   }
@@ -361,7 +363,8 @@ export class ScribeLog implements HostedLog {
   }
 
   /**
-   * Records a new snapshot in the history, and reruns retention. `isFull` is true if an object did not fit on the disk.
+   * Records a new snapshot in the event history, and reruns retention. `isFull` is true if a snapshot or a bundle did
+   * not fit on the disk.
    */
   #snapshotsChanged(isFull: boolean): void {
     const newest = this.#objects.verified.at(-1);

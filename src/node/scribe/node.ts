@@ -4,9 +4,9 @@
  * - The host (host.ts) owns the resources: the journal, the free space (disk-budget.ts), the certificates and the port.
  * - The log (log.ts) owns the replicated state: term and vote, entries, links to peers, snapshots and other blobs.
  *
- * Within the log, driver.ts runs the protocol core (src/core/scribe) against the journal (log-store.ts), and
- * space-queue.ts protects the core from a full disk. blobs/ stores and repairs blobs, retention/ drops old entries and
- * snapshots, and client-connection.ts answers requests. All of this runs on one event loop.
+ * Within the log, driver.ts runs the protocol core (src/core/scribe), which stores its state in the journal through
+ * log-store.ts. space-queue.ts protects the core from a full disk. blobs/ stores and repairs blobs, retention/ drops
+ * old entries and snapshots, and client-connection.ts answers requests. All of this runs on one event loop.
  *
  * A scribe starts by locking its directory and recovering the log, and only then opens its port. So it never answers a
  * peer before it knows its own vote. A start that fails leaves nothing open.
@@ -77,7 +77,7 @@ export class ScribeNode {
   }
 
   /**
-   * The part of the status that is cheap enough to be read at every change.
+   * The part of the status that is cheap enough to read whenever the scribe's state changes.
    * @internal
    */
   get summary(): { readonly configuration: Configuration; readonly alarms: readonly Alarm[] } {
@@ -102,11 +102,11 @@ export class ScribeNode {
   }
 }
 
-/** A scribe runs only the cluster's log. It must not serve a directory in which it would ignore other logs. */
+/** Throws if the directory holds any log other than the cluster's log, because this scribe would ignore that log. */
 function refuseOtherLogs(host: ScribeHost): void {
   if (host.sublogs().every((sublog) => sublog === CLUSTER_SUBLOG)) return;
   throw new ScriptoriumError(
     'UNSUPPORTED_FORMAT',
-    `${host.directory} holds other logs besides the cluster's log, which only an earlier build supports; start that build on it`,
+    `${host.directory} holds logs other than the cluster's log, which only an earlier build supports; use that build`,
   );
 }

@@ -25,8 +25,8 @@ export interface ScribeNodeOptions extends ServerOptions {
    */
   readonly writing?: WriteOptions;
   /**
-   * How long a silent leader counts as alive while its link is open, in milliseconds: 100 to 60,000. The scribe uses
-   * the leader's own election timeout if that is longer.
+   * How long the leader may be silent on an open link before this scribe considers it dead, in milliseconds: 100 to
+   * 60,000. The scribe uses the leader's own election timeout if that is longer.
    * @defaultValue 300 ms
    */
   readonly electionTimeoutMillis?: number;
@@ -44,8 +44,8 @@ export interface ScribeNodeOptions extends ServerOptions {
    */
   readonly maxUnarchivedBytes?: number;
   /**
-   * Applies if the archive has tiering. When the data blobs on this disk exceed this many bytes, the scribe deletes the
-   * oldest of those that the archive has, even if the disk has more room.
+   * The most bytes of data blobs to keep on this disk, if the archive has tiering. Beyond this limit, the scribe
+   * deletes the oldest data blobs that are already archived, even if the disk has more room.
    * @defaultValue half of the disk space that the log leaves free; a larger value has no effect
    */
   readonly maxLocalBytes?: number | undefined;

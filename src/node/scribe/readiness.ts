@@ -23,7 +23,7 @@ export class ScribeReadiness {
     this.#commitSamples = following === null ? [] : [...this.#commitSamples.slice(-1), following.commit];
   }
 
-  /** Discards the samples. Call this when the leader's link breaks, because much may be committed before it is back. */
+  /** Discards the samples. Call this when the link to the leader breaks, because they go stale while it is down. */
   forget(): void {
     this.#commitSamples = [];
   }

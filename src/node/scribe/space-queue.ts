@@ -20,20 +20,21 @@ export type Verdict = 'whole' | 'unstored' | 'lost';
 
 /** What the queue needs to know about the journal's free space. */
 export interface FreeSpace {
-  /** The bytes that commands must leave free, for the snapshot that will let the log be dropped. */
+  /** The bytes that commands must leave free. They are needed for the snapshot that will replace old entries. */
   readonly headroomBytes?: number;
   /**
-   * True if this many batches, of this total size, fit. With 0 batches: true if a term or a vote can still be saved.
+   * True if the journal has room for `batches` batches with a total size of `bytes`. With 0 batches, true if it has
+   * room for a term or a vote.
    */
   admits(batches: number, bytes: number): boolean;
   stats(): { readonly noSpace: boolean };
 }
 
 /**
- * True if the batch may use the headroom. That holds for the protocol's own entries, such as membership changes, and
- * for notes, which the leader logs on its own initiative. If a note were refused, an operator's changes would be stuck
- * behind it. The notes of an engine are the exception: their state hashes grow with the state, and could use up the
- * headroom.
+ * True if the batch may use the headroom. This applies to the protocol's own entries, such as membership changes. It
+ * also applies to replay notes, which the leader logs automatically: a refused note would block all later entries,
+ * including an operator's changes. It does not apply to the notes of an engine, because their state hashes grow with
+ * the state and could use up the headroom.
  */
 const isHousekeeping = ({ kind, note }: Batch): boolean =>
   !isLoad(kind) || (note !== undefined && note.kind !== 'engine');
@@ -57,7 +58,10 @@ export class SpaceQueue<Item> {
     return this.#waiting.length === 0 && !this.#skipping;
   }
 
-  /** Write records to the journal in order. If the disk is full, keep them and retry later. Throws other errors. */
+  /**
+   * Writes records to the journal in order. If the disk is full, the unwritten records wait here for a retry. Throws
+   * all other errors.
+   */
   write(records: readonly Item[]): void {
     this.#waiting.push(...records);
     const queued = this.#waiting.length;

@@ -1,21 +1,21 @@
 /**
- * Sends this scribe's time of day to all connected workers, which compare it with their own clocks. The scribe sends it
- * unasked, because a request from the leader would interrupt the fast path.
+ * Sends this scribe's time of day to all connected workers, which compare it with their own clocks. The workers do not
+ * request the time, because a request on the leader's link would interrupt the fast path.
  */
 import { systemClock } from '../../base/clock.ts';
 import { type PeerKey, workerKey } from '../../core/messages.ts';
 import type { Links } from '../../net/links/links.ts';
 
-/** Node.js has no event for a change of the system clock. So the clock is compared with the elapsed time this often. */
+/** How often to check whether the time of day has jumped. Node.js has no event for a change of the system clock. */
 const POLL_MILLIS = 250;
-/** If the clock has jumped by at least this much, the new time is sent at once. */
+/** If the clock has jumped by at least this much, the new time is sent immediately. */
 const STEP_MILLIS = 100;
 /** The time is sent this often even without a jump, because clocks drift and the last message may have been delayed. */
 const REPEAT_MILLIS = 2000;
 
 export class TimeSignal {
   readonly #links: Links;
-  /** The monotonic time (`at`) and the time of day when the time was last sent to all workers. */
+  /** When the time was last sent to all workers, by the monotonic clock (`at`) and as the time of day. */
   #lastSent = { at: 0, wallMillis: 0 };
   #cancel = (): void => {};
 

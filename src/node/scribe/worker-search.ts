@@ -1,7 +1,7 @@
 /**
- * Worker discovery: after a scribe has moved to a new address, workers still look for it at the old address. So the
- * scribe asks the other scribes which workers they know, and connects to those workers and to those that it knew
- * before. The leader then writes the new address into the configuration, which ends the search.
+ * Lets a scribe that has moved to a new address find the workers. They still look for it at its old address, so the
+ * scribe must connect to them. It asks the other scribes which workers they know, and also tries the workers that it
+ * knew before the move. The leader then writes the new address into the configuration, which ends the search.
  */
 
 import { systemClock } from '../../base/clock.ts';
@@ -12,7 +12,7 @@ import type { Access } from '../../net/security.ts';
 import { type KnownWorkers, MAX_KNOWN_WORKERS } from './known-workers.ts';
 
 const POLL_MILLIS = 1000;
-/** If some worker is connected, the scribe waits for this many polls without a leader before it looks for others. */
+/** If a worker is connected but no leader is, the scribe waits for this many polls before it looks for more workers. */
 const POLLS_BEFORE_SEARCH = 5;
 
 export interface Searching {
@@ -26,7 +26,7 @@ export interface Searching {
   /** The workers that are connected to this scribe now. */
   workers(): readonly WorkerIdentity[];
   readonly known: KnownWorkers;
-  /** Keep links to the workers at these addresses. */
+  /** Dials the workers at these addresses, and keeps the links open. */
   call(addresses: readonly string[]): void;
 }
 

@@ -1,6 +1,7 @@
 /**
- * Starts and stops a worker's background work: snapshots, code deploys, state hashes, services, and the watches over
- * poison entries, scribes and the leader's zone. Each incarnation (one start of the state machine) has its own jobs.
+ * Starts and stops a worker's background work: snapshots, code deploys, state hashes and services. It also runs the
+ * jobs that look out for poison entries, for dead scribes, and for a leader outside its preferred zone. Each
+ * incarnation (one start of the state machine) has its own jobs.
  */
 
 import { ScriptoriumError } from '../../base/errors.ts';

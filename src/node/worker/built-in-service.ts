@@ -2,9 +2,9 @@
  * The internal contract between the kernel (the worker itself) and the services that come with this package.
  *
  * Named logs keep their records in data blobs on the scribes. The archive copies the log, the snapshots and those data
- * blobs. Both need much more access to a worker than a user's service does. A mistake with these calls can delete data,
- * and the calls change whenever the storage does, so the package does not export them. The kernel imports no
- * application: it declares here what it offers, and src/start-worker.ts passes the services in.
+ * blobs. Both need much more access to a worker than a user's service does. The package does not export these types,
+ * because a mistake in using them can delete data, and because they change whenever the storage does. The kernel must
+ * not import application code, so it only declares here what it offers. src/start-worker.ts passes the services in.
  *
  * The types extend the public types of service.ts. So every user's service is also a valid built-in service, and the
  * worker runs and supervises both kinds with the same code.
@@ -19,15 +19,15 @@ import type { Snapshot } from '../../wire/snapshot.ts';
 import type { DataBlobLimits } from './proposals/open-data-blob.ts';
 import type { Service, WorkerContext } from './service.ts';
 
-/** Makes a built-in service. A worker calls it at the same times as a `ServiceFactory`. */
+/** Creates a built-in service. A worker calls it whenever it would call a user's `ServiceFactory`. */
 export type BuiltInServiceFactory = (worker: BuiltInContext) => BuiltInService;
 
 /** The extra hooks of a built-in service. If `batchCommitted` or `coldTier` throws, the service restarts after 1 s. */
 export interface BuiltInService extends Service {
   /**
-   * Called with each batch that this worker learns to be committed while the service runs. Writes wait for this hook,
-   * so it must be quick. It must not call the worker, and must copy any bytes that it keeps. A batch of the kind
-   * `outOfLineValue` or `plan` may be a stub, which lacks its content.
+   * Called with each batch that this worker learns is committed while the service runs. Writes wait for this hook, so
+   * it must be quick. It must not call the worker, and must copy any bytes that it keeps. A batch of the kind
+   * `outOfLineValue` or `plan` may be a stub, which is the batch without its content.
    */
   batchCommitted?(batch: Batch): void;
   /**
@@ -45,7 +45,7 @@ export interface BuiltInService extends Service {
   coldTier?(): ColdTier | null;
 }
 
-/** What a worker offers to a built-in service besides the public calls. */
+/** What a worker offers to a built-in service, in addition to the public `WorkerContext`. */
 export interface BuiltInContext extends WorkerContext {
   // This worker and its state machine
 
@@ -54,13 +54,14 @@ export interface BuiltInContext extends WorkerContext {
   /** How much memory the state needs; null until it is measured. */
   memory(): MemoryUse | null;
   /**
-   * Sets a timer for code that waits for `loggedMillis`. Unlike `wakeAt`, it works on any worker, not only the leader.
-   * It also fires when a test advances the clock, so check the time again. Returns a function that cancels the timer.
+   * Sets a timer for code that waits until the log's clock (`loggedMillis`) reaches some time. Unlike `wakeAt`, it
+   * works on any worker, not only the leader. It also fires when a test advances the clock, so the callback must check
+   * the time again. Returns a function that cancels the timer.
    */
   setLoggedTimer(millis: number, callback: () => void): () => void;
   /**
-   * Like `readApplied`, but for a query whose answer may depend on more than the state, such as on when the state was
-   * restored. The query is never used to verify a snapshot. The service must keep clients from sending that query.
+   * Like `readApplied`, but for a query whose answer may differ between equal states, for example depending on when the
+   * state was restored. Such a query is never used to verify a snapshot. The service must not let clients send it.
    */
   readHint(query: Uint8Array): Promise<Uint8Array>;
 
@@ -81,7 +82,7 @@ export interface BuiltInContext extends WorkerContext {
   tailIndex(): Index;
   /** Asks the scribes for their statuses. Scribes that do not answer in time are left out. */
   scribeStatuses(): Promise<readonly ScribeStatus[]>;
-  /** Asks the other workers for their statuses, and leaves out the silent ones. Empty unless this worker leads. */
+  /** Asks the other workers for their statuses, omitting those that do not answer. Empty unless this worker leads. */
   learners(): Promise<readonly { readonly address: string; readonly status: WorkerStatus }[]>;
 
   // Snapshots
@@ -97,14 +98,17 @@ export interface BuiltInContext extends WorkerContext {
   openHistory(signal: AbortSignal): StoredHistory;
   /**
    * Opens the store of data blobs on the scribes. The service must close the store. Writes and deletions reject with
-   * BAD_OPTION unless the service has the hook `liveDataBlobs`. Named logs, and so typed machines, have that hook.
+   * BAD_OPTION unless the service has the hook `liveDataBlobs`. The service of named logs has that hook, and typed
+   * machines use that service.
    */
   openDataBlobs(): DataBlobStore;
   /**
-   * Calls the hook `BuiltInService.liveDataBlobs` of the service that stores data blobs; resolves with null if there is
-   * no such service. Which services run depends on the code, so this first waits until the entry `codeSince` (default:
-   * `index`) is applied. No code upgrade may lie between that entry and `index`. Rejects with NO_LEADER while a service
-   * that may store data blobs is down.
+   * Calls the hook `BuiltInService.liveDataBlobs` of the service that stores data blobs. Resolves with null if there is
+   * no such service. Rejects with NO_LEADER while a service that may store data blobs is down.
+   *
+   * The state machine's code determines which services run, and must be the code in force at `index`. So this first
+   * waits until the entry `codeSince` (default: `index`) is applied. There must be no code upgrade between `codeSince`
+   * and `index`.
    */
   liveDataBlobs(index: Index, codeSince?: Index): Promise<LiveDataBlobs | null>;
   /** The archive that the cluster's configuration names, as a source of data blobs; null if there is no archive. */
@@ -130,8 +134,8 @@ export interface OutOfLinePolicy extends DataBlobLimits {
 /** The data blobs that a state needs. */
 export interface LiveDataBlobs extends DataBlobCatalog {
   /**
-   * The size in bytes of each live data blob, by its id. By giving sizes, a service declares that it can also read
-   * through `worker.coldTier`.
+   * The size in bytes of each live data blob, by its id. By giving sizes, a service declares that it can read its data
+   * blobs from the archive, through `worker.coldTier`.
    * @defaultValue none: the service's data blobs never leave the scribes
    */
   readonly sizes?: ReadonlyMap<number, number>;
@@ -139,16 +143,16 @@ export interface LiveDataBlobs extends DataBlobCatalog {
 
 /** Reads what the scribes store. Reads reject with RANGE_GONE if the data was dropped, or with UNREACHABLE. */
 export interface StoredHistory {
-  /** The committed batches after an entry, up to `until` or about `maxBytes`. */
+  /** Returns the committed batches after the entry `after`. Stops at the index `until`, or after about `maxBytes`. */
   log(after: EntryId, until: Index, maxBytes: number, signal: AbortSignal): Promise<readonly Batch[]>;
   /**
-   * The batch with this entry, once that is committed; null if the scribes have dropped it, or none of them can read
-   * it.
+   * Returns the batch that contains the entry `index`, once that entry is committed. Returns null if the scribes have
+   * dropped the batch, or none of them can read it.
    */
   batchAt(index: Index, signal: AbortSignal): Promise<Batch | null>;
   /**
-   * Makes the leader append a random entry that no state machine sees, so that this log differs from every earlier copy
-   * of the scribes' disks. Does not wait for the commit.
+   * Makes the leader append a random entry that no state machine sees. The log then differs from the log of any cluster
+   * that was started from a copy of the scribes' disks. Does not wait for the commit.
    */
   extend(): void;
   /** The verified snapshots, oldest first; one for each index. */
@@ -161,15 +165,15 @@ export interface StoredHistory {
    */
   bundle(hash: string, signal: AbortSignal): Promise<{ readonly meta: Uint8Array; readonly bytes: Uint8Array } | null>;
   /**
-   * Returns the ids of all data blobs that were stored before this call and are still needed. Each scribe deletes data
-   * blobs according to a catalog. `keepsNeededBlobs` says whether a scribe with the given catalog still has the needed
-   * data blobs. Rejects with RANGE_GONE if too few scribes do.
+   * Returns the ids of all data blobs that were stored before this call and are still needed. Each scribe deletes the
+   * data blobs that its catalog does not list. Given a scribe's catalog, `keepsNeededBlobs` must return whether that
+   * scribe still has the needed data blobs. Rejects with RANGE_GONE if too few scribes have them.
    */
   dataBlobIds(keepsNeededBlobs: (catalog: DataBlobCatalog) => boolean): Promise<readonly number[]>;
   /**
-   * Lists the scribes' data blobs once, and resolves with a function that reads any data blob that was closed by then.
-   * If a data blob is dead or cold, only an incomplete copy may be left. To rule that out, pass `verifiesEnd`: the read
-   * then rejects unless every quorum includes a scribe with a copy.
+   * Lists the scribes' data blobs once, and resolves with a function that reads any data blob that was complete at that
+   * time. Scribes delete dead and cold data blobs, so the only copy left may be truncated. To rule that out, pass
+   * `verifiesEnd`. The read then rejects unless so many scribes have a copy that every quorum includes one of them.
    */
   dataBlobReader(): Promise<(id: number, verifiesEnd?: boolean) => Promise<readonly Uint8Array[]>>;
   /** Lists the data blobs of each scribe of the cluster. Scribes that do not answer in time are left out. */
@@ -184,12 +188,12 @@ export interface StoredHistory {
 }
 
 /**
- * A scribe as a place for data blobs. Its functions reject with the scribe's error, such as NO_SPACE or UNREACHABLE.
+ * Access to the data blobs of one scribe. The methods reject with the scribe's error, such as NO_SPACE or UNREACHABLE.
  */
 export interface DataBlobHolder {
-  /** What the scribe has reported of itself. */
+  /** The status that the scribe has reported. */
   readonly status: ScribeStatus;
-  /** The ids of the live data blobs according to the scribe's catalog, which may lag. `release` deletes only these. */
+  /** The ids of the live data blobs in the scribe's catalog, which may be outdated. `release` affects only these. */
   readonly live: ReadonlySet<number>;
   /** The scribe's copies by id. `size` is in bytes. `isWhole` is true if no damage or gap is known in the copy. */
   readonly dataBlobs: ReadonlyMap<number, { readonly size: number; readonly isWhole: boolean }>;
@@ -199,13 +203,13 @@ export interface DataBlobHolder {
   release(ids: readonly number[]): Promise<void>;
 }
 
-/** The archive as a place for data blobs. A data blob is cold once the log says that the scribes need not keep it. */
+/** Access to the data blobs in the archive. A data blob is cold once the log says that the scribes need not keep it. */
 export interface ColdTier {
   /** The location of the archive, for use in messages. */
   readonly url: string;
   /**
-   * The data blobs up to this id that are still needed are in the archive, and perhaps nowhere else. 0 if there are
-   * none.
+   * The cold mark. All live data blobs up to this id are in the archive, and perhaps nowhere else. 0 if no data blob is
+   * cold.
    */
   readonly through: number;
   /**

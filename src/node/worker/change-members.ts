@@ -1,7 +1,8 @@
 /**
- * Checks a requested change of the cluster's configuration, and then passes it to `Members`. The checks keep two rules.
- * A scribe or an archive is not given up while it holds data blobs that have too few copies elsewhere. And the log
- * never gets a configuration that one of the cluster's servers is too old to read.
+ * Checks a requested change of the cluster's configuration, and then passes it to `Members`. It enforces two rules:
+ *
+ * - A scribe or an archive is not removed while it holds data blobs that have too few other copies.
+ * - No configuration is appended that one of the cluster's servers is too old to read.
  */
 
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -20,8 +21,9 @@ import type { WorkerDriver } from './driver.ts';
 import type { Members } from './members.ts';
 
 /**
- * Checks and makes the change. Rejects with CHANGE_REFUSED or NOT_LEADER. Only a removal waits for data blobs to be
- * copied: a scribe that replaces another fetches all data blobs that are not cold before it votes.
+ * Checks and makes the change. Rejects with CHANGE_REFUSED or NOT_LEADER. A removal first waits until the scribe's data
+ * blobs have enough other copies. A replacement need not wait, because the new scribe fetches all data blobs that are
+ * not cold before it gets a vote.
  */
 export async function changeMembers(
   driver: WorkerDriver,
@@ -39,7 +41,7 @@ export async function changeMembers(
       const { outgoing: _, ...goal } = plan.configuration;
       if (change.kind === 'remove')
         await awaitReplicated(access, leaving.address, storageOf(goal), configuration.coldThrough);
-      // While another change is under way, a removal only cancels a scribe that is joining, which has no last copies.
+      // With a `target`, this removal only cancels a joining scribe, which cannot have the only copy of a data blob.
       if (cold?.through && configuration.target === undefined)
         await verifyLastCopies(access, leaving, configuration.scribes, cold);
     }
@@ -51,10 +53,11 @@ export async function changeMembers(
     const current = () => driver.core.configuration.configuration;
     const leaves = (): boolean => !keepsStore(current(), change.archive);
     const { quorum } = storageOf(current());
-    // A delayed permission to delete cold data blobs may have reached the scribes just before those stopped being cold.
+    // Even if no data blob is marked as cold now, some may exist only in the archive. A delayed permission to delete
+    // them may have reached the scribes just before the cold mark was withdrawn. So ask the scribes what they have.
     const absent =
       leaves() && current().archive?.tiering ? await dataBlobsOnNoScribe(access, members.voterAddresses, quorum) : [];
-    // More data blobs may have become cold meanwhile. Await nothing between this check and the change.
+    // More data blobs may have become cold during that request. Await nothing between this check and the change.
     if (leaves() && (absent.length > 0 || current().coldThrough !== undefined)) throw stillNeeded(current().archive);
   }
   await members.change(change);
@@ -76,9 +79,9 @@ async function verifyLastCopies(
   const refusal = (why: string): ScriptoriumError =>
     new ScriptoriumError(
       'CHANGE_REFUSED',
-      `no other scribe has ${ids.length} of the data blobs on ${leaving.scribeId}, and their copies in the archive ${url} are not verified (${why}); fix that, or give another scribe room for them, then ask again`,
+      `no other scribe has ${ids.length} of the data blobs on ${leaving.scribeId}, and their copies in the archive ${url} could not be verified (${why}); fix that, or make room for them on another scribe, then try again`,
     );
-  if (verify === undefined) throw refusal('the leader does not write there');
+  if (verify === undefined) throw refusal('the leader is not writing to that archive');
   await verify(ids).catch((error: Error) => Promise.reject(refusal(error.message)));
 }
 
@@ -86,7 +89,7 @@ function stillNeeded(archive: ArchiveSetting | undefined): ScriptoriumError {
   const first = archive?.tiering ? 'run `archive set --archive-tiering off`, and ' : '';
   return new ScriptoriumError(
     'CHANGE_REFUSED',
-    `scribes have left old records of named logs to the archive ${archive?.url}, so its place and key must stay; ${first}ask again when \`status\` shows that they are back; if they do not fit, trim those logs or give the scribes larger disks`,
+    `some old records of named logs may exist only in the archive ${archive?.url}, so its URL and key cannot be changed; ${first}try again when \`status\` shows that the records are back on the scribes; if they do not fit, trim those logs or give the scribes larger disks`,
   );
 }
 
@@ -100,7 +103,7 @@ function protocolNewlyNeeded({ core }: WorkerDriver, change: MembershipChange): 
   return needed > protocolOfConfiguration(configuration) ? needed : null;
 }
 
-/** Refuses a change of the configuration after which the cluster would have a server that cannot read its log. */
+/** Rejects with CHANGE_REFUSED unless all servers speak `protocol`. An older server could no longer read the log. */
 async function checkAllSpeak(
   protocol: number,
   driver: WorkerDriver,
@@ -111,10 +114,10 @@ async function checkAllSpeak(
   const scribes = (await askEach(addresses, access)).flatMap((asked) => scribeIn(asked) ?? []);
   const behind = serversLackingProtocol(protocol, driver.core.configuration.configuration, scribes, links.status());
   if (behind.length === 0) return;
-  const remedy = 'upgrade them or bring them back, then ask again';
+  const remedy = 'upgrade or restart those servers, then try again';
   throw new ScriptoriumError(
     'CHANGE_REFUSED',
-    `all servers must speak protocol ${protocol} for this, but ${behind.join(', ')}: ${remedy}`,
+    `all servers must speak protocol ${protocol} for this change, but ${behind.join(', ')}; ${remedy}`,
   );
 }
 
@@ -130,6 +133,6 @@ async function checkNewEnough(
   const needed = protocolOfConfiguration(core.configuration.configuration);
   const status = needed > PROTOCOL_MIN && core.role === 'leader' ? await scribeStatus(address, access) : null;
   if (status === null || status.host.protocol >= needed) return;
-  const why = `scribe ${scribeId} speaks protocol ${status.host.protocol}, and this cluster uses ${needed}`;
-  throw new ScriptoriumError('CHANGE_REFUSED', `${why}: upgrade it, then ask again`);
+  const why = `scribe ${scribeId} speaks protocol ${status.host.protocol}, but this cluster uses ${needed}`;
+  throw new ScriptoriumError('CHANGE_REFUSED', `${why}; upgrade it, then try again`);
 }

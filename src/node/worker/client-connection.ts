@@ -1,6 +1,6 @@
 /**
- * A worker's side of the client protocol, one instance per client link. Answers each request once. Does not use the
- * bytes of a request after the message handler has returned.
+ * A worker's side of the client protocol, with one instance per client link. It answers each request exactly once. It
+ * does not use the bytes of a request after the message handler has returned, so the link may reuse their buffer.
  */
 
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
@@ -34,10 +34,14 @@ import { OutOfLineReceiver } from './proposals/out-of-line-receiver.ts';
 import type { Proposal, Settlement } from './proposals/proposals.ts';
 
 /**
- * Limit of unanswered requests on a link. Queries are counted apart, so that slow queries cannot block other requests.
+ * Maximum number of unanswered requests on a link. The limit applies separately to queries and to all other requests,
+ * so that slow queries cannot block the others.
  */
 const MAX_OUTSTANDING = 4096;
-/** With more bytes than this waiting to be sent, a client gets no large answers. A full send queue closes the link. */
+/**
+ * While more than this many bytes wait to be sent to a client, the client gets no large answers. This keeps the send
+ * queue from filling up, which would close the link.
+ */
 const MAX_ANSWERS_BYTES = 4 * MAX_FRAME_BYTES;
 /** Results up to this size are sent even if more than MAX_ANSWERS_BYTES wait to be sent to the client. */
 const SMALL_RESULTS_BYTES = 64 * 1024;
@@ -66,9 +70,12 @@ export interface ClientBackend {
   skip(index: Index): Promise<void>;
   /** Carries out one step of a deploy. The step that orders the upgrade resolves when this worker runs the new code. */
   upgradeCode(to: OfferedCode, step: CodeUpgradeStep, condition?: Uint8Array): Promise<void>;
-  /** Tests new code on a copy of the state, and asks that copy `query` before and after the upgrade. */
+  /** Tests new code on a copy of the state. Runs `query` on that copy before and after the upgrade. */
   dryRun(to: OfferedCode, query: Uint8Array): Promise<DryRunResult>;
-  /** Resolves when a new snapshot is verified. A leader that delegates the work sends `queries` to verify it with. */
+  /**
+   * Takes a snapshot, and resolves when it is verified. If the leader has delegated the snapshot to this worker,
+   * `queries` are the leader's queries for the verification.
+   */
   takeSnapshot(queries?: readonly Uint8Array[]): Promise<Snapshot>;
   status(): object;
   usage(): Usage;
@@ -78,7 +85,10 @@ export interface ClientBackend {
   override(settings: Settings, leaseMillis: number): Settings;
   /** Overrides settings of this worker without a time limit. See `SettingsLease.keep`. */
   keepSettings(settings: Settings): Settings;
-  /** Calls `listener` with the other workers' addresses, now and when a worker connects. Returns an unsubscriber. */
+  /**
+   * Calls `listener` with the other workers' addresses, now and whenever a worker connects. Returns a function that
+   * stops the calls.
+   */
   watchWorkers(listener: (addresses: readonly string[]) => void): () => void;
 }
 
@@ -90,7 +100,8 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
   const valueReceiver = new OutOfLineReceiver();
   let unwatch = (): void => {};
   /**
-   * Address of the leader that the client says it cannot reach, so that its writes are relayed; null if there is none.
+   * The address of a leader that the client has reported as unreachable. The client's writes are relayed to that
+   * leader. Null if the client needs no relay.
    */
   let unreached: string | null = null;
 
@@ -147,7 +158,7 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
       (result) => {
         queries--;
         if (!isCrowded()) answer({ kind: 'queryReply', request, result });
-        else refuse(request, new ScriptoriumError('OVERLOADED', 'answers come faster than this client reads them'));
+        else refuse(request, new ScriptoriumError('OVERLOADED', 'this client does not read its answers fast enough'));
       },
       (error: unknown) => {
         queries--;
@@ -192,7 +203,8 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
       backend
         .readWithToken(new Uint8Array(message.readToken), () => !closing.signal.aborted && !isCrowded())
         .then(
-          // The header of this reply overwrites the header of the scribe's reply, so the bytes need no copy.
+          // `piece` lies in the buffer of the scribe's reply. With `hasHeadroom`, this reply's header is written over
+          // the scribe's header in front of `piece`, which avoids a copy.
           (piece) => answer({ kind: 'blobPiece', request, piece, hasHeadroom: true }),
           (error: unknown) => refuse(request, error),
         );
@@ -241,7 +253,8 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
         }
       };
       const write = (writer: EntryWriter): void => writer.appendSection(section, count);
-      // A proposal waits for a leader for at most half of the client's deadline, so that a refusal arrives in time.
+      // A proposal waits for a leader for at most half of the client's deadline, so that a refusal reaches the client
+      // before the deadline.
       backend.propose({
         count,
         bytes: section.length,

@@ -1,11 +1,11 @@
 /**
- * The driver connects a worker's core, which holds the Raft logic and does no I/O, to the outside. It feeds the core
- * one event at a time (a step), and performs the effects that the core returns: it sends messages, passes committed
- * batches to the applier, and releases reads.
+ * The driver connects a worker's core, which holds the Raft logic and does no I/O, to the rest of the worker. It feeds
+ * the core one event at a time (a step), and performs the effects that the core returns: it sends messages, passes
+ * committed batches to the applier, and lets waiting reads proceed. The applier feeds the state machine.
  *
  * A command takes this path: `propose` queues it in `Proposals`, `#flush` appends it as part of a batch, `#committed`
  * passes the batch to the `Applier`, and `#applied` returns the result. A query waits in `WaitingReads` for its read
- * index, and then in the `Applier`. Everything else in a worker follows the driver as a `DriverObserver`.
+ * index, and then in the `Applier`. Other parts of the worker learn of the driver's progress through `DriverObserver`.
  *
  * A stopped driver never runs again. When the state machine's thread dies, the worker starts a new driver.
  */
@@ -42,7 +42,7 @@ import type { BatchMemory } from './proposals/batch-memory.ts';
 import { type Proposal, type ProposalLimits, Proposals, type Settlement } from './proposals/proposals.ts';
 import { WriteThrottle } from './proposals/write-throttle.ts';
 
-/** The dependencies of a driver. A worker's incarnation provides them in production, and the simulator in tests. */
+/** The dependencies of a driver. In production they come from incarnation.ts, and in tests from the simulator. */
 interface WorkerDriverOptions {
   readonly identity: WorkerIdentity;
   readonly configuration: LoggedConfiguration;
@@ -53,13 +53,13 @@ interface WorkerDriverOptions {
   /** A pool for the memory of batches. Give one only if `host` keeps no reference to a batch after applying it. */
   readonly memory?: BatchMemory | undefined;
   readonly host: ApplyTarget;
-  /** The entries to skip or to stop before. The same object is kept when the state machine restarts. */
+  /** The poison entries that the applier must skip or stop before. Survives restarts of the state machine. */
   readonly poison: PoisonEntries;
   readonly metrics: WorkerMetrics;
   readonly clock: Clock;
   /** Returns a random number in [0, 1). */
   random(): number;
-  /** Gives log entries their timestamps. Kept when the state machine restarts, so that timestamps never go back. */
+  /** Assigns timestamps to log entries. Survives restarts of the state machine, so that timestamps never decrease. */
   readonly loggedClock: LoggedClock;
   readonly log: Logger;
   readonly links: Pick<Links, 'sendAll' | 'awaitQuorum' | 'heldMillisOf'>;
@@ -70,25 +70,32 @@ interface WorkerDriverOptions {
    * start again from a snapshot that covers `index`.
    */
   outdated(index: Index): void;
-  /** While this returns true, proposals wait. For example, the log may not say yet which code answers them. */
+  /**
+   * While this function returns true, queued proposals are not appended. It returns true, for example, until the log
+   * has recorded which state machine it is for.
+   */
   isHeld?(): boolean;
   /**
-   * Called during a step that has changed the role or the leader. Also called after applying entries while `isHeld`.
+   * Called during a step that has changed the role or the leader. While `isHeld` returns true, it is also called
+   * whenever entries were applied.
    */
   changed?(): void;
 }
 
-/** Hooks that follow a driver. A hook may run during a step. An event that it passes to `step` then waits its turn. */
+/**
+ * Hooks through which other parts of the worker observe a driver. A hook may run during a step. If the hook calls
+ * `step`, the new event is queued until the current step has finished.
+ */
 export interface DriverObserver {
   /** Called with newly committed batches, before the state machine gets them. */
   committed?(batches: readonly Batch[]): void;
-  /** Called with applied batches before their results are returned. If the hook stops the driver, none is returned. */
+  /** Called with applied batches before their results are returned. Stopping the driver here withholds them. */
   verify?(batches: readonly Batch[]): void;
   /** Called with applied batches after their results were returned. */
   applied?(batches: readonly Batch[]): void;
   /** Called after the effects of an event have been performed. */
   stepped?(effects: WorkerEffects, event: WorkerEvent): void;
-  /** Called when the driver has stopped. `gone` creates the error for callers that still wait. */
+  /** Called when the driver has stopped. `gone` creates the error with which to reject calls that are still pending. */
   stopped?(gone: () => ScriptoriumError): void;
 }
 
@@ -111,8 +118,8 @@ export class WorkerDriver {
     const { timestampMillis, role } = this.#core;
     if (timestampMillis > before && role !== 'leader') this.#options.loggedClock.observeTimestamp(timestampMillis);
     this.#perform(effects, now);
-    // Announce the first message from a leader after a silence. A leader that only the scribes have named does not
-    // count.
+    // Announce a change when a leader's first message arrives after a long silence. Only a message from the leader
+    // itself counts, not a scribe's report that a leader exists.
     if (this.#core.heard !== heard && !isRecent(heard, now)) announceChange();
     for (const observer of this.#observers) observer.stepped?.(effects, event);
     if (effects.outdatedBy !== null) this.#outdated(effects.outdatedBy);
@@ -125,7 +132,7 @@ export class WorkerDriver {
   #committedIndex: Index;
   /** Resolves the pending `transferLeadership` call; null if no transfer is under way. */
   #transferring: ((isTransferred: boolean) => void) | null = null;
-  /** True if proposals were made in this turn of the event loop, so that more may follow before it ends. */
+  /** True from the first proposal in a turn of the event loop until `#endTurn`. Until then, more may follow. */
   #proposing = false;
   #cancelWait: (() => void) | null = null;
   #stopped = false;
@@ -165,7 +172,7 @@ export class WorkerDriver {
   get core(): Omit<WorkerCore, 'step'> {
     return this.#core;
   }
-  /** The leader that this worker knows of, unless it is this worker. */
+  /** The leader that this worker knows of. Null if no leader is known, or if this worker itself is the leader. */
   get otherLeader(): WorkerCore['leader'] {
     const { leader } = this.#core;
     return leader?.identity.incarnation === this.#options.identity.incarnation ? null : leader;
@@ -178,8 +185,8 @@ export class WorkerDriver {
     return !this.#stopped && this.applier.unavailableReason === null;
   }
   /**
-   * True if the core will accept a batch at `nextPlace`. That is not certain during a step while other events wait:
-   * they reach the core first, and may take that place or end the leadership.
+   * True if the core is certain to accept a batch at `nextPlace`. False while other events are queued. Those events
+   * reach the core first, and may append a batch at the same index or end this worker's leadership.
    */
   get canPropose(): boolean {
     return !this.#stopped && this.#core.canPropose && this.#events.isEmpty;
@@ -214,7 +221,7 @@ export class WorkerDriver {
     this.#observers.push(observer);
   }
 
-  /** Passes an event to the core, performs its effects, and then appends the proposals that can now be appended. */
+  /** Passes an event to the core, performs the effects, and then appends any queued proposals that are ready. */
   step(event: WorkerEvent): void {
     const isOffer = event.kind === 'message' && event.message.kind === 'takeOver';
     if (isOffer && !this.isServing) return; // decline the leadership: another worker may be able to serve
@@ -223,7 +230,10 @@ export class WorkerDriver {
     if (!this.#stopped) this.#timer.want(this.#core.wakeAt);
   }
 
-  /** Queues a proposal, which gets exactly one result. During an election it waits, if its `timeoutMillis` allows. */
+  /**
+   * Queues a proposal, which gets exactly one result. During an election, the proposal waits for the outcome if its
+   * `timeoutMillis` is at least the minimum election timeout, and is refused otherwise.
+   */
   propose(proposal: Proposal): void {
     const leads = this.#core.role === 'leader' && this.#core.missingEntry === null;
     if (!this.isServing || !(leads || this.#mayWait(proposal))) {
@@ -237,7 +247,8 @@ export class WorkerDriver {
       return;
     }
     this.#proposing = true;
-    // While other batches are in flight, first read the input of all clients, so that their proposals share one batch.
+    // If no batch is in flight, append as soon as the running code returns. Otherwise first read all network data that
+    // has arrived, so that the proposals of several clients share one batch.
     if (this.#proposals.uncommitted === 0) this.#clock.afterThis(this.#endTurn);
     else this.#clock.soon(this.#endTurn);
   }
@@ -248,7 +259,7 @@ export class WorkerDriver {
   };
 
   /**
-   * Appends the proposal at once, in `term`. Returns false if this worker does not lead in that term or has no room.
+   * Appends the proposal immediately. Returns false if this worker is not the leader of `term`, or cannot append now.
    */
   appendIn(term: number, proposal: Proposal): boolean {
     if (term !== this.#core.term || !this.#proposals.hasSpaceForCommand || !this.#mayAppend) return false;
@@ -258,8 +269,8 @@ export class WorkerDriver {
   }
 
   /**
-   * Appends a plan at once: an entry that tells the scribes how to assemble a data blob from bytes that they have.
-   * Resolves with the id of the entry when it is committed and applied.
+   * Appends a plan immediately. A plan is an entry that tells the scribes how to assemble a data blob from bytes that
+   * they already have. Resolves with the id of the entry when it is committed and applied.
    */
   appendPlan(dataBlob: number, plan: Uint8Array): Promise<EntryId> {
     return new Promise((resolve, reject) => {
@@ -283,7 +294,7 @@ export class WorkerDriver {
     return this.#core.awaitsLeader && timeoutMillis >= this.#options.timing.electionTimeoutMinMillis;
   }
 
-  /** Gives the queued proposals one election timeout to see this worker elected, and refuses them otherwise. */
+  /** Starts a timer that refuses the queued proposals unless this worker is the leader after one election timeout. */
   #waitForLeader(): void {
     this.#cancelWait ??= this.#clock.setTimer(this.#options.timing.electionTimeoutMinMillis, () => {
       this.#cancelWait = null;
@@ -291,7 +302,7 @@ export class WorkerDriver {
     });
   }
 
-  /** A linearizable read. Rejects with OVERLOADED when the waiting queries exceed `maxQueuedBytes`. */
+  /** Starts a linearizable read. Rejects `reader` with OVERLOADED if the waiting queries exceed `maxQueuedBytes`. */
   read(query: Uint8Array, timeoutMillis: number, reader: Reader): void {
     if (!this.isServing) {
       reader.reject(this.notLeader());
@@ -309,7 +320,8 @@ export class WorkerDriver {
   }
 
   /**
-   * Transfers leadership, by default to the most up-to-date worker. Resolves within an election timeout: true if done.
+   * Transfers leadership, by default to the most up-to-date worker. Resolves within an election timeout, with true if
+   * the transfer succeeded.
    */
   transferLeadership(to: WorkerIdentity['incarnation'] | null = null): Promise<boolean> {
     if (this.#stopped || this.#core.role !== 'leader' || this.#transferring !== null) return Promise.resolve(false);
@@ -319,7 +331,7 @@ export class WorkerDriver {
     });
   }
 
-  /** Stops the driver for good. Proposals that are in the log but unanswered fail with `code` and `message`. */
+  /** Stops the driver permanently. Proposals that are in the log but unanswered fail with `code` and `message`. */
   stop(code: ErrorCode = 'LEADERSHIP_LOST', message = 'the worker stopped; the command may still take effect'): void {
     if (this.#stopped) return;
     this.#stopped = true;
@@ -352,7 +364,10 @@ export class WorkerDriver {
     if (effects.changed) this.#changed();
   }
 
-  /** Informs the links how many scribes' replies a commit needs, so that they can wake this thread less often. */
+  /**
+   * Tells the links how many scribes must acknowledge a batch before it can be committed. The links can then wake this
+   * thread less often than once per reply.
+   */
   #awaitQuorum(): void {
     const { role, configuration, commit } = this.#core;
     // A joint configuration may need more replies than this, but never fewer.
@@ -368,7 +383,7 @@ export class WorkerDriver {
 
   #report(effects: WorkerEffects): void {
     for (const { outcome, reason } of effects.transfers) {
-      const isRoutine = !this.isServing; // a leader that cannot serve offers its leadership again and again
+      const isRoutine = !this.isServing; // a leader that cannot serve retries the transfer repeatedly
       this.#options.log[isRoutine ? 'debug' : 'info']({ outcome, reason }, 'a transfer of leadership has ended');
       this.#transferred(outcome === 'done');
     }
@@ -492,11 +507,11 @@ export class WorkerDriver {
 /** The log message for each anomaly that the core reports. */
 const ANOMALIES: Record<Anomaly['kind'], string> = {
   'disk-went-back':
-    'this scribe lacks what it acknowledged: its directory is an old copy, or its disk has lost synced data; the scribe is not counted towards a quorum; replace it',
+    'this scribe no longer has entries that it acknowledged: its directory is an old copy, or its disk has lost synced data; it is not counted towards a quorum; replace the scribe',
   'unknown-disk':
-    'this scribe came with another storage uuid than the configuration names, so it is not counted towards a quorum; a scribe that was started with peers asks to rejoin by itself; for any other, run `members replace`',
+    'this scribe has another storage uuid than the one in the configuration, so it is not counted towards a quorum; a scribe that was started with peers asks to rejoin automatically; for any other scribe, run `members replace`',
   'far-term':
-    'this scribe reports a term far above those of the others, so it takes no part; if that does not change, replace it',
+    'this scribe reports a term far above the terms of the other scribes, so it is ignored; if this persists, replace the scribe',
   'lacks-committed':
-    'an entry is committed, as this scribe or worker knows, and the scribes that elected this leader have lost it; nothing is served until an operator decides which log to continue with: see docs/operating/rolled-back-scribes.md',
+    'the scribes that elected this leader have lost an entry that this scribe or worker knows to be committed; the cluster serves no requests until you decide which log to continue with: see docs/operating/rolled-back-scribes.md',
 };

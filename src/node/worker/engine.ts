@@ -1,28 +1,31 @@
-/** The contract of an engine: a server beside the worker that holds the state in place of a state machine. */
+/**
+ * The interfaces between a worker and an engine. An engine runs an external server, such as Redis, that holds the state
+ * in place of a state machine. In this file, "server" always means that external server.
+ */
 
 import type { Alarms } from '../../base/alarms/alarms.ts';
 import type { Index, SnapshotBase, Term } from '../../core/types.ts';
 import type { ServiceFactory } from './service.ts';
 
 /**
- * Replicates a server that is not deterministic. The leader's server executes its clients' commands first, appends
- * their effects to the log, and answers once they are committed. All other servers apply the effects. Clients connect
- * to the engine's own port, and the worker refuses commands and queries with BAD_OPTION. Give an engine to a worker as
- * the option `machine`. See docs/guides/engines.md.
+ * Replicates an external server that is not deterministic. The leader's server executes its clients' commands first,
+ * appends their effects to the log, and answers once the effects are committed. The servers of all other workers apply
+ * the effects. Clients connect to the engine's own port; the worker refuses commands and queries with BAD_OPTION. Pass
+ * an engine to a worker as the option `machine`. See docs/guides/engines.md.
  * @example await startWorker('data/cluster.json', { port: 7120, machine: engine });
  */
 export interface Engine {
   /** Name of the engine in the log and in `status`. A worker refuses to apply a log that names another engine. */
   readonly name: string;
-  /** Services that run on the worker in addition to its option `services`. They are created again for each server. */
+  /** Services to run in addition to those in the worker's option `services`. They are recreated for each new server. */
   readonly services?: Readonly<Record<string, ServiceFactory>>;
-  /** The field `engine` of the worker's status, as plain JSON: for example where its port is. It must not throw. */
+  /** Returns plain JSON for the field `engine` of the worker's status, such as the engine's address. Must not throw. */
   status(): object;
   /** Starts a server with an empty state. Called again after a server has stopped. If it rejects, the worker fails. */
   start(worker: EngineContext): Promise<EngineServer>;
 }
 
-/** The calls with which an engine's server reports to its worker. The functions need no `this`. */
+/** The functions with which an engine's server reports to its worker. They may be called without `this`. */
 export interface EngineContext {
   /** The worker's alarms, which `scriptorium check` shows. An alarm that is raised here outlasts this server. */
   readonly alarms: Alarms;
@@ -33,14 +36,14 @@ export interface EngineContext {
    */
   died(cause: unknown): void;
   /**
-   * Blames the server's death on the entry `index`, or on the snapshot if `index` is null. After three deaths without
-   * progress, the worker stops before that entry until an operator skips it. If the snapshot is blamed, the worker
-   * fails.
+   * Blames the server's death on the entry `index`, or on the snapshot if `index` is null. If three servers in a row
+   * die without applying any new entry, the worker stops before the blamed entry until an operator skips that entry. If
+   * the snapshot is blamed instead, the worker fails.
    */
   blame(index: Index | null): void;
   /**
-   * Reports that the entry `index` is applied, while the call of `apply` still runs. This counts as progress for
-   * `blame`.
+   * Reports that the entry `index` is applied, before the call of `apply` has finished. If no earlier server got this
+   * far, the count of deaths (see `blame`) starts again.
    */
   passed(index: Index): void;
 }
@@ -51,16 +54,18 @@ export interface EngineContext {
  */
 export interface EngineServer {
   /**
-   * Any text that identifies the server's build. The status shows its hash as `code`, which reveals differing builds.
+   * Any text that identifies the server's build. The worker's status shows a hash of this text in the field `code`, so
+   * that an operator can see if workers run different builds.
    */
   readonly version: string;
   /**
-   * Why the server cannot accept clients now; null if it can. While this is set, the worker reports that it is not
+   * Why the server cannot accept clients now; null if it can. While this is not null, the worker reports that it is not
    * ready.
    */
   readonly whyNotReady: string | null;
   /**
-   * Loads the bytes from `StateCopy.blocks`, perhaps split differently. Called first, and only if there is a snapshot.
+   * Loads a snapshot: the bytes that `StateCopy.blocks` yielded, possibly split at different places. This is the first
+   * call to a new server, and is omitted if there is no snapshot.
    */
   restore(blocks: AsyncIterable<Uint8Array>): Promise<void>;
   /** Called once, after `restore` and before `apply`. */
@@ -70,29 +75,31 @@ export interface EngineServer {
    * and must finish in the order in which they were made. The bytes stay valid after the call.
    */
   apply(batches: readonly EngineBatch[]): Promise<void>;
-  /** Called when `leadingTerm` or `otherLeader` of the log may have changed. */
+  /** Called when the result of `EngineLog.leadingTerm` or `EngineLog.otherLeader` may have changed. */
   changed(): void;
   /**
-   * Copies the state for a snapshot. The copy must contain all applied entries and nothing uncommitted. The scribes
-   * will drop the log that it covers, and the worker cannot verify it, so check that the copy can be loaded. Reject
+   * Copies the state for a snapshot. The copy must contain all applied entries and nothing uncommitted. Check that the
+   * copy can be loaded: the worker cannot verify it, and the scribes will drop the log entries that it covers. Reject
    * with SNAPSHOT_REFUSED if the server cannot be copied now.
    */
   copy(): Promise<StateCopy>;
   /**
-   * Hashes the whole state, at once or part by part, and passes the hashes to `EngineLog.appendStateHash`. This lets
-   * the workers notice if their states differ. A server has both this method and `verifyStateHash`, or neither.
+   * Hashes the whole state, in one step or in several, and passes the hashes to `EngineLog.appendStateHash`. This lets
+   * the workers notice if their states differ. A server must have both this method and `verifyStateHash`, or neither.
    *
-   * The leader calls it about a second after a change, if there are other workers. Calls do not overlap within a term.
-   * The promise resolves when all hashes are appended, and need not settle if leadership is lost. A rejection raises
-   * the alarm `failing-job`, and the call is repeated.
+   * The leader calls this method about a second after the state has changed, if there are other workers. Calls do not
+   * overlap within a term. The promise must resolve when all hashes are appended, but need not settle if leadership is
+   * lost. A rejection raises the alarm `failing-job`, and the call is repeated.
    */
   logStateHashes?(): Promise<void>;
   /**
    * Compares the state with hashes that another server has passed to `EngineLog.appendStateHash`. Called when `apply`
-   * has finished all entries up to that state hash, and before any later entry. Resolves with null if the hashes match,
-   * or if the server cannot tell. Otherwise resolves with what differs, such as `'a key in database 0'`. The status
-   * shows that text, so it must not quote users' data. The worker then stops serving, and builds a new server from a
-   * snapshot of the leader. If this rejects, the server counts as dead.
+   * has finished all entries up to that state hash, and before any later entry.
+   *
+   * Resolve with null if the hashes match, or if the server cannot tell. Otherwise resolve with a description of what
+   * differs, such as `'a key in database 0'`. The status shows that text, so it must not quote users' data. After a
+   * difference, the worker stops serving, and builds a new server from a snapshot of the leader's state. If the promise
+   * rejects, the server counts as dead.
    */
   verifyStateHash?(hashes: Uint8Array): Promise<string | null>;
   /** Stops the server. This is the last call, and is also made after the server has died. It must not reject. */
@@ -105,16 +112,16 @@ export interface EngineBatch {
   readonly firstIndex: Index;
   /** The term of the leader that appended them. */
   readonly term: Term;
-  /** The entries that an engine has appended; iterate only once. Empty for internal batches, such as a term's first. */
+  /** The entries that an engine has appended. Iterate only once. Empty for internal batches, such as a no-op. */
   readonly entries: Iterable<Uint8Array>;
   /** True if the batch must not be applied: it kills servers, and an operator has ordered all workers to skip it. */
   readonly isSkipped: boolean;
   /**
-   * True if this batch is a state hash, which has no `entries`. A leader learns from it that its state hash is
-   * committed.
+   * True if this batch comes from `EngineLog.appendStateHash`. Such a batch has no `entries`. It shows the leader's
+   * server that the hashes that it appended are committed.
    */
   readonly isStateHash: boolean;
-  /** The log position to give as `StateCopy.base` for the state after this batch. `base.id.index` is its last entry. */
+  /** The log position after this batch, for use as `StateCopy.base`. `base.id.index` is the batch's last entry. */
   readonly base: SnapshotBase;
 }
 
@@ -132,7 +139,7 @@ export interface StateCopy {
 export interface EngineLog {
   /** The snapshot from which the server was restored; null if it applies the log from its first entry on. */
   readonly start: SnapshotBase | null;
-  /** Whether the log, as far as it is applied, names this engine. Until then, nothing can be appended. */
+  /** Whether the entry that names this engine as the log's owner is applied. Until then, nothing can be appended. */
   isNamed(): boolean;
   /** The term in which this worker leads; null if it does not lead, or cannot serve. */
   leadingTerm(): Term | null;
@@ -143,15 +150,16 @@ export interface EngineLog {
    */
   hearsLeader(): boolean;
   /**
-   * Appends an entry at once, in `term`. Returns false, and appends nothing, if this worker does not lead in that term
-   * or has no room now. Entries of one term are committed in order and without a gap, and then reach `apply`. Inside
-   * a call of `apply`, there may be room for only one entry. Throws BAD_OPTION, or TOO_LARGE for more than 1 MiB.
+   * Appends an entry immediately, in `term`. Returns false, and appends nothing, if this worker does not lead in that
+   * term or has no room for the entry now. Entries of one term are committed in order and without a gap, and then reach
+   * `apply`. Inside a call of `apply`, there may be room for only one entry. Throws BAD_OPTION for an invalid argument,
+   * and TOO_LARGE for an entry of more than 1 MiB.
    */
   append(term: Term, entry: Uint8Array): boolean;
   /**
-   * Like `append`, but for hashes of the state after exactly the entries that were appended so far. The engine chooses
-   * their format. The other servers get them in `verifyStateHash`. Throws TOO_LARGE above MAX_ENTRY_BYTES minus 16
-   * bytes.
+   * Like `append`, but appends hashes of the state, in a format that the engine chooses. The hashed state must reflect
+   * exactly the entries that were appended so far. The other servers get the hashes in `verifyStateHash`. Throws
+   * TOO_LARGE if `hashes.length > MAX_ENTRY_BYTES - 16`.
    */
   appendStateHash(term: Term, hashes: Uint8Array): boolean;
   /**

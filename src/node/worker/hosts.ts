@@ -1,6 +1,6 @@
 /**
- * The two implementations of `StateHost`, the thing that holds a worker's state. `ThreadHost` runs a state machine in a
- * thread. `EngineHost` adapts an engine, a separate server such as Redis. Most of a worker treats both alike.
+ * The two implementations of `StateHost`, the object that holds a worker's state. `ThreadHost` runs a state machine in
+ * a thread. `EngineHost` adapts an engine, a separate server such as Redis. Most of the worker treats both alike.
  */
 
 import type { Alarms } from '../../base/alarms/alarms.ts';
@@ -91,8 +91,8 @@ class ThreadHost extends MachineHost implements StateHost {
     this.observer = services;
     const memory = new MemoryWatch({ peers, log, alarms, host: this, learners, transferLeadership });
     signal.addEventListener('abort', () => memory.stop());
-    // Hash a restored state at once, so that the status shows its digest even if the log stays idle. A failure can be
-    // ignored here: it means that the thread has died, which is reported as a crash.
+    // Hash a restored state immediately, so that the status shows its digest even if the log stays idle. A failure can
+    // be ignored here: it means that the thread has died, which is reported as a crash.
     if (start !== null) this.stateHash().catch(() => {});
   }
 
@@ -169,7 +169,7 @@ class EngineHost implements StateHost {
     const name = this.machineName;
     return new ScriptoriumError(
       'BAD_OPTION',
-      `this worker runs ${name} and no state machine; connect a client of ${name}`,
+      `this worker runs the engine ${name}, not a state machine; connect a client of ${name} to the engine's port`,
     );
   }
 
@@ -218,8 +218,8 @@ class EngineHost implements StateHost {
     try {
       await this.#applyInOrder(batches, given);
     } catch (error) {
-      // Blame the last batch. The worker then stops before it and applies the earlier ones again, which narrows the
-      // search until the faulty batch is found.
+      // It is unknown which batch killed the server, so blame the last one. The worker then stops before that batch,
+      // and applies the earlier batches again. Repeating this narrows the search until the faulty batch is found.
       if (!this.#crash.aborted && this.#driver?.isStopped !== true)
         this.#blame(batches.findLast(({ section }) => section !== null)?.firstIndex ?? null);
       throw error;
@@ -293,7 +293,9 @@ class EngineHost implements StateHost {
   }
 
   #foreign(index: Index): ScriptoriumError {
-    const message = `entry ${index} is not for the ${this.machineName} engine; start this worker like the others`;
+    const message =
+      `entry ${index} is not for the ${this.machineName} engine; ` +
+      'start this worker with the same state machine or engine as the other workers';
     return new ScriptoriumError('CODE_MISSING', message);
   }
 }
@@ -320,7 +322,10 @@ function engineLog(
     append: (term, entry) => {
       checkBytes('an entry', entry);
       if (entry.length > MAX_ENTRY_BYTES)
-        throw new ScriptoriumError('TOO_LARGE', `an entry has ${entry.length} bytes; split it at ${MAX_ENTRY_BYTES}`);
+        throw new ScriptoriumError(
+          'TOO_LARGE',
+          `an entry has ${entry.length} bytes; split it into entries of at most ${MAX_ENTRY_BYTES} bytes`,
+        );
       return driver.appendIn(term, {
         count: 1,
         bytes: ENTRY_HEADER_BYTES + entry.length,
@@ -347,6 +352,6 @@ function logThrown(log: Logger): (error: ThrownError) => void {
     if (!limit.shouldReport(`${place} ${name}`)) return;
     const fields = { error: `${name}: ${message}`, place, ...(code !== undefined && { code }) };
     if (index === null) log.warn(fields, '`read` threw');
-    else log.warn({ index, ...fields }, '`apply` threw; what it had changed before stays');
+    else log.warn({ index, ...fields }, '`apply` threw; the changes that it had already made are not undone');
   };
 }

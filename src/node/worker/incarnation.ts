@@ -50,7 +50,7 @@ export class WorkerIncarnation {
   readonly #tokenReader: TokenReader;
   readonly #clocks: ScribeClocks;
   readonly #peers = new Map<PeerKey, Peer>();
-  /** Clients that subscribed to the list of workers. */
+  /** One callback for each client that has subscribed to the list of workers. */
   readonly #watching = new Set<() => void>();
   #driver: WorkerDriver | null = null;
   #members: Members | null = null;
@@ -169,12 +169,15 @@ export class WorkerIncarnation {
     await (this.#jobs?.stateHashWriter?.retire() ?? this.#driver?.transferLeadership());
   }
 
-  /** Reads the ranges that a read token names. A token may be forged, so only this cluster's scribes are contacted. */
+  /**
+   * Reads the ranges that a read token names. The token also lists scribe addresses, but it may be forged, so only the
+   * addresses of this cluster's voters are contacted.
+   */
   async readWithToken(readToken: Uint8Array, isWanted: () => boolean): Promise<Uint8Array> {
     const { ranges, scribes } = READ_TOKEN.decode(readToken);
     const known = scribes.filter(({ address }) => this.#members?.voterAddresses.includes(address));
     if (known.length === 0)
-      throw new ScriptoriumError('FORBIDDEN', 'the read token is for other scribes; ask for a new one');
+      throw new ScriptoriumError('FORBIDDEN', 'the read token names no scribe of this cluster; request a new token');
     return await this.#tokenReader.read({ ranges, scribes: known }, isWanted);
   }
 
@@ -247,7 +250,8 @@ export class WorkerIncarnation {
   }
 
   /**
-   * Starts the driver and the jobs. The configuration comes from one scribe, so the core may learn a newer one (R28).
+   * Starts the driver and the background jobs. `configuration` comes from a single scribe and may be outdated. The core
+   * then learns the newer one from other servers (R28).
    */
   #begin({ configuration, snapshot }: InitialState): void {
     if (this.#ended) return;
@@ -289,7 +293,7 @@ export class WorkerIncarnation {
     });
     const adminCommands = new AdminCommands(this.#driver, {
       ...common,
-      restart: () => void this.#end(new ScriptoriumError('STATE_MACHINE_FAILED', 'an entry is skipped'), 0),
+      restart: () => void this.#end(new ScriptoriumError('STATE_MACHINE_FAILED', 'restarting to skip an entry'), 0),
     });
     for (const [from, peer] of this.#peers) this.#driver.step({ kind: 'linkUp', from, peer });
     this.#jobs = new BackgroundJobs(

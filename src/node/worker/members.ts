@@ -1,6 +1,6 @@
 /**
- * A worker's dealings with the set of scribes. This file tracks the address of each scribe, decides which links the
- * worker keeps open, and passes membership changes to the core.
+ * Manages a worker's view of the cluster's scribes. This file tracks the address of each scribe, decides which links
+ * the worker keeps open, and passes membership changes to the core.
  */
 
 import type { Clock } from '../../base/clock.ts';
@@ -54,7 +54,7 @@ export class Members implements DriverObserver {
   }
 
   /**
-   * Addresses of the scribes in the newest configuration only. Scribes of older configurations may be gone for good.
+   * Addresses of the scribes in the newest configuration only. Scribes of older configurations may no longer exist.
    */
   get memberAddresses(): readonly string[] {
     return [...this.#known.addressesOf(membersOf(this.#driver.core.configuration.configuration))];
@@ -77,7 +77,8 @@ export class Members implements DriverObserver {
   }
 
   /**
-   * Updates the addresses to stay connected to: the scribes, the leader, and the contacts while a server is missing.
+   * Updates the addresses to stay connected to. These are the addresses of the scribes and of the leader. The
+   * `contacts` are added while no leader is known, during an election, and while any scribe has no link.
    */
   wantLinks(): void {
     const { core, otherLeader } = this.#driver;
@@ -119,7 +120,10 @@ export class Members implements DriverObserver {
     else caller?.reject(new ScriptoriumError(outcome === 'refused' ? 'CHANGE_REFUSED' : 'LEADERSHIP_LOST', reason));
   }
 
-  /** Updates a moved scribe's configured address. Skips scribes that lack entries: their disk may be an old copy. */
+  /**
+   * Writes the new address of a moved scribe into the configuration. Skips a scribe that has not acknowledged an entry
+   * of this term, because the server at the new address may be running on an old copy of the disk.
+   */
   #learnAddresses(): void {
     this.#cancelLearning = null;
     const { core } = this.#driver;
@@ -194,7 +198,7 @@ export class ScribeAddresses {
 /**
  * Returns why a membership change could not complete now; null if it could. Once the change is in the log, every commit
  * needs a quorum of the new set of scribes. If too few of them are reachable, the cluster stops, and the change cannot
- * be undone. The protocol allows such a change because it loses no data, so it has to be refused here.
+ * be undone. The core allows such a change, because no data is lost. So the check has to be made here.
  */
 function whyNotNow(
   configuration: Configuration,
@@ -212,7 +216,7 @@ function whyNotNow(
   const missing = goal.scribes.filter(({ storageUuid }) => !isThere(storageUuid));
   const names = missing.map(({ scribeId, address }) => `${scribeId} at ${address}`).join(', ');
   return (
-    `nothing could be written afterwards: of the ${goal.scribes.length} scribes there would be ${quorumsOf(goal).commit} must commit, ` +
+    `the change would block all writes: ${quorumsOf(goal).commit} of the resulting ${goal.scribes.length} scribes must commit, ` +
     `and ${names} cannot be reached; bring them back or replace them first`
   );
 }

@@ -4,7 +4,7 @@
  *
  * A worker has three layers:
  * - `WorkerNode` (this file) lives as long as the worker. It takes the calls of the embedding program, and forwards
- *   proposals to the leader. When the state is lost, restart-policy.ts decides whether it starts again.
+ *   proposals to the leader. If the state machine dies, restart-policy.ts decides whether the worker rebuilds it.
  * - `WorkerIncarnation` (incarnation.ts) is one start of the state machine. It owns the port and the links, serves
  *   clients (client-connection.ts), and runs the background jobs (background-jobs.ts) and services (services.ts).
  * - `WorkerDriver` (driver.ts) runs the Raft core of one incarnation, and takes each command from proposal to result.
@@ -119,14 +119,14 @@ export class WorkerNode implements LogService {
   /** `host:port` at which others reach this worker. */
   readonly address: string;
   /**
-   * Resolves with the cause when the worker has failed for good: the state machine cannot be kept alive, or an internal
-   * check has failed. The program should then exit.
+   * Resolves with the cause when the worker has failed permanently: the state machine cannot be kept alive, or an
+   * internal check has failed. The program should then exit.
    */
   readonly failed: Promise<unknown>;
   readonly #options: WorkerParts['options'];
   readonly #access: Required<Omit<Access, 'keepTo'>>;
   /**
-   * The TLS credentials of this worker, for the other ports that this package opens beside it.
+   * The TLS credentials of this worker. Other ports that this package opens for the worker use them too.
    * @internal
    */
   readonly security: Security;
@@ -137,7 +137,7 @@ export class WorkerNode implements LogService {
   readonly #releaseSecurity: () => void;
   readonly #transport: Transport;
   readonly #log: Logger;
-  /** The batch limits in force. All incarnations of this worker share this object, so a change takes effect at once. */
+  /** The batch limits in force. All incarnations share this object, so a change takes effect immediately. */
   readonly #proposals: ProposalLimits;
   /** The limits that the program has set. An operator's override, in `#settings`, takes precedence over them. */
   #batchLimits: BatchLimits;
@@ -173,12 +173,12 @@ export class WorkerNode implements LogService {
   #cancelRestart: () => void = () => {};
   #removeAssertionHandler: () => void = () => {};
   #stopping: Promise<void> | null = null;
-  /** Ends the wait of a planned stop for the services or for the transfer of leadership. */
+  /** Makes a running `stop` give up waiting for the services to flush, or for the transfer of leadership. */
   #interruptStop: () => void = () => {};
   #isKilled = false;
-  /** True once calls are refused. That is only after the services have flushed, because flushing makes calls too. */
+  /** True once calls are refused. `stop` sets it only after the services have flushed, because flushing makes calls. */
   #isClosed = false;
-  /** The next incarnation must start from a snapshot that covers this index; 0 if any start will do. */
+  /** The next incarnation must start from a snapshot that covers this index. 0 if there is no such requirement. */
   #needs: Index = 0;
 
   private constructor({ options, transport, opened: { security, release }, clock }: WorkerParts) {
@@ -221,8 +221,8 @@ export class WorkerNode implements LogService {
   }
 
   /**
-   * Starts a worker. The options must already be checked. `builtIn` holds the services that come with this package: the
-   * caller passes them in, because this folder must not import applications.
+   * Starts a worker. The options must already be checked. `builtIn` holds the services that come with this package.
+   * src/start-worker.ts passes them in, because this folder must not import applications.
    * @internal
    */
   static async launch(
@@ -230,13 +230,13 @@ export class WorkerNode implements LogService {
     options: WorkerSettings,
     { clock = systemClock, bundle, execArgv }: WorkerOverrides = {},
   ): Promise<WorkerNode> {
-    workerTiming(options); // validate the timing now: the core first uses it when a scribe answers, which is too late
+    workerTiming(options); // throws for invalid options now; the core would check them only when a scribe answers
     checkServerRuntime();
     const given = options.machine;
     const tables = [options.services ?? {}, (isEngine(given) && given.services) || {}, builtIn];
     const taken = tables.flatMap(Object.keys).find((name, at, all) => all.indexOf(name) !== at);
     if (taken !== undefined)
-      throw new ScriptoriumError('BAD_OPTION', `services.${taken}: the name is taken; choose another`);
+      throw new ScriptoriumError('BAD_OPTION', `services.${taken}: the name is taken by another service; rename yours`);
     const serviceTable = Object.assign({}, ...tables);
     const opened = await openServerSecurity(options);
     try {
@@ -262,7 +262,7 @@ export class WorkerNode implements LogService {
     }
   }
 
-  /** The names of the services that the state machine requires. During a rebuild, the names from before it. */
+  /** The names of the services that the state machine requires. During a rebuild, those that it last required. */
   get requiredServices(): readonly string[] {
     return this.#current?.host.requiredServices ?? this.#lastRequired;
   }
@@ -295,7 +295,7 @@ export class WorkerNode implements LogService {
   }
 
   /**
-   * Resolves when a quorum has answered and this caller's session is open. Later calls resolve at once.
+   * Resolves when a quorum has answered and this worker's client session is open. Later calls resolve immediately.
    * @example await worker.ready({ deadlineMillis: 30_000 });
    * @throws NO_QUORUM or DEADLINE_BEFORE_SEND at the deadline; BAD_OPTION, CLOSED.
    */
@@ -362,11 +362,11 @@ export class WorkerNode implements LogService {
 
   /**
    * Takes a snapshot that includes every write acknowledged before the call. Resolves when a quorum of scribes has the
-   * snapshot, and it is verified to restore the state. The scribes drop the log that it covers later (see
-   * `retainLogBytes`), or at once with `compact`.
+   * snapshot, and a test has shown that it restores the state. The scribes drop the entries that the snapshot covers
+   * at a later time (see `retainLogBytes`), or immediately if the option `compact` is set.
    * @example const { id, bytes } = await worker.takeSnapshot();
-   * @throws SNAPSHOT_REFUSED without `snapshot`, or if the verification fails; BAD_OPTION, NO_LEADER, CLOSED, or a
-   * scribe's error.
+   * @throws SNAPSHOT_REFUSED if the state machine has no method `snapshot`, or if the verification fails; BAD_OPTION,
+   * NO_LEADER, CLOSED, or a scribe's error.
    */
   async takeSnapshot(options: SnapshotOptions = {}): Promise<Snapshot> {
     checkSnapshotOptions(options);
@@ -377,7 +377,8 @@ export class WorkerNode implements LogService {
   }
 
   /**
-   * Why this worker cannot serve now, such as a missing leader or quorum; null if it can. For a readiness probe.
+   * Returns why this worker cannot serve now, such as a missing leader or quorum, or null if it can. Use it for a
+   * readiness probe.
    * @example const httpStatus = worker.whyNotReady() === null ? 200 : 503;
    */
   whyNotReady(): string | null {
@@ -434,9 +435,10 @@ export class WorkerNode implements LogService {
   }
 
   /**
-   * Stops the worker in an orderly way. The services flush first, and later calls are refused with CLOSED. A leader
-   * then transfers its leadership. If no worker on the same major version of Node.js takes over, the leader first takes
-   * a snapshot of your state machine, which may take up to 25 s. The port is free when this resolves.
+   * Stops the worker in an orderly way. First the services finish their work, and then calls are refused with CLOSED. A
+   * leader then transfers its leadership. Another major version of Node.js might replay the log differently. So unless
+   * a worker on the same major version takes over, the leader first takes a snapshot, which may take up to 25 s. The
+   * port is free when this resolves.
    * @example await worker.stop();
    */
   stop(): Promise<void> {
@@ -482,12 +484,12 @@ export class WorkerNode implements LogService {
     return this.stop();
   }
 
-  /** The state in memory cannot be trusted any more, so the worker stops as in a crash, and does not restart. */
+  /** Stops the worker as in a crash, without a restart. After a failed assertion, its memory cannot be trusted. */
   #assertionFailed(error: Error): void {
     this.#fail(error);
-    this.#log.error({ error: error.message, stack: error.stack }, 'an assertion failed; this worker stops');
-    this.kill().catch(() => {}); // `stop` returns the same promise, and so reports an error
-    this.#current?.driver?.stop(); // `kill` takes a moment, and no further step of the protocol may run meanwhile
+    this.#log.error({ error: error.message, stack: error.stack }, 'an assertion failed; this worker is stopping');
+    this.kill().catch(() => {}); // `stop` returns the same promise, so its caller still sees any error
+    this.#current?.driver?.stop(); // `kill` is asynchronous, and the protocol must not take another step
   }
 
   #checkRunning(): void {
@@ -528,7 +530,7 @@ export class WorkerNode implements LogService {
       again(
         driver?.notLeader() ??
           this.#current?.restoring ??
-          new ScriptoriumError('NO_LEADER', 'this worker is not linked yet'),
+          new ScriptoriumError('NO_LEADER', 'this worker is not connected to the scribes yet'),
       );
       return;
     }
@@ -550,7 +552,8 @@ export class WorkerNode implements LogService {
   }
 
   /**
-   * Retries a failed call later. Rejects it instead if this worker has halted (R31), since only an operator can help.
+   * Schedules a retry of a failed call. If this worker has halted (R31), rejects the call instead, because only an
+   * operator can end a halt.
    */
   #retry<T>(call: Call<T>, error: unknown, attempt: () => void): void {
     const isHalted = this.#current?.driver?.clusterView.unavailableReason?.code === 'HALTED';
@@ -589,7 +592,10 @@ export class WorkerNode implements LogService {
     else this.#current = current;
   }
 
-  /** Restarts or gives up after an incarnation has ended. `dropped` is the index that a snapshot must cover, or 0. */
+  /**
+   * Restarts or gives up after an incarnation has ended. If it ended in order to restart from a snapshot, `dropped` is
+   * the index that the snapshot must cover. Otherwise `dropped` is 0.
+   */
   #ended(cause: unknown, dropped: Index): void {
     const appliedIndex = this.#current?.driver?.applied ?? 0;
     this.#contacts = [...new Set([...this.#contacts, ...(this.#current?.members?.scribeAddresses ?? [])])];
@@ -606,7 +612,7 @@ export class WorkerNode implements LogService {
     }
     this.#needs = next.needs;
     if (dropped > 0)
-      this.#log.info({ needs: dropped, appliedIndex, reason: error }, 'this worker starts again from a snapshot');
+      this.#log.info({ needs: dropped, appliedIndex, reason: error }, 'this worker is restarting from a snapshot');
     else {
       this.#log.warn({ error, appliedIndex }, 'the state machine died; rebuilding it');
       this.metrics.history.note('fault', { detail: 'the state machine died' });

@@ -46,7 +46,7 @@ export interface BareWorkerOptions extends ServerOptions, BatchLimits {
   readonly workerId: string;
   /** Id of the cluster, as in its cluster file: 32 hex digits. */
   readonly clusterId: string;
-  /** Scribes to contact at startup, at least one, as `host:port`. Later, the configuration in the log applies. */
+  /** Scribes to contact at startup, at least one, as `host:port`. Later the worker uses those that the log lists. */
   readonly scribes: readonly string[];
   /** Port to listen on. It must not be 0: other servers find this worker by its port. */
   readonly port: number;
@@ -58,15 +58,17 @@ export interface BareWorkerOptions extends ServerOptions, BatchLimits {
    */
   readonly services?: Readonly<Record<string, ServiceFactory>> | undefined;
   /**
-   * The leader takes a snapshot when the log has grown by this many bytes since the last one: 1 MiB or more, or 0 for
-   * never. It takes one earlier if disks run short. An out-of-line value that is still in use counts as at most 64 KiB
-   * per MiB of its size, rounded up. Needs a state machine with `snapshot` and `restore`.
+   * The leader takes a snapshot when the log has grown by this many bytes since the last snapshot: 1 MiB or more, or 0
+   * for never. It takes a snapshot earlier if disk space runs low. Out-of-line values that are still in use count for
+   * less: each MiB of a value, rounded up, counts as at most 64 KiB. The state machine must have `snapshot` and
+   * `restore`.
    * @defaultValue 256 MiB
    */
   readonly snapshotLogBytes?: number | undefined;
   /**
-   * Scribes keep the log that a snapshot covers, for readers that lag, until this many bytes follow the snapshot or
-   * `retainLogMillis` have passed. While a reader is reading that part of the log, the limit is three times as high.
+   * Scribes keep the entries that a snapshot covers for a while, for readers that lag. They drop these entries once the
+   * log has grown by this many bytes since the snapshot, or after `retainLogMillis`. While a reader is reading these
+   * entries, the limit is three times as high.
    * @defaultValue 1/4 of `snapshotLogBytes`: 64 MiB
    */
   readonly retainLogBytes?: number | undefined;
@@ -93,12 +95,13 @@ export interface BareWorkerOptions extends ServerOptions, BatchLimits {
    */
   readonly leaseMillis?: number;
   /**
-   * Zone in which the leader should be. If this worker leads elsewhere, it transfers leadership to a ready worker
-   * there.
+   * Zone in which the leader should be. If this worker leads from another zone, it transfers leadership to a ready
+   * worker in that zone.
    */
   readonly leaderZone?: string | undefined;
   /**
-   * Blank scribes, as `host:port`. As leader, this worker replaces a dead scribe with one if all others are healthy.
+   * Blank scribes, as `host:port`. While this worker leads, it replaces a dead scribe with one of them, provided that
+   * all other scribes are healthy.
    */
   readonly spares?: readonly string[] | undefined;
   /**
@@ -127,7 +130,7 @@ export interface WorkerIncarnationOptions extends Omit<WorkerSettings, 'transpor
   readonly proposals: ProposalLimits;
   readonly settings: SettingsLease;
   readonly readiness: Pick<Readiness, 'whyNot' | 'settledIndex'>;
-  /** The state machine must start from a snapshot that covers this index: scribes have dropped the log before it. */
+  /** The state machine must start from a snapshot that covers this index, as scribes have dropped older entries. */
   readonly needs: Index;
   readonly loggedClock: LoggedClock;
   /** History of state machine crashes, shared by all incarnations of this worker. */
@@ -178,14 +181,14 @@ const checkMachine: typeof checkMachineFields = (machine, path) => {
   if (name !== undefined && version === undefined)
     throw new ScriptoriumError(
       'BAD_OPTION',
-      'machine.name: a state machine has its `name` in its own code; write it there',
+      'machine.name: a state machine must declare its `name` in its own code; move the name there',
     );
 };
 
 /** Options of `WorkerNode.takeSnapshot`. */
 export interface SnapshotOptions {
   /**
-   * Drop the log before the snapshot at once, even if readers still need it.
+   * Drop the log before the snapshot immediately, even if readers still need it.
    * @defaultValue false
    */
   readonly compact?: boolean;
@@ -196,7 +199,10 @@ export const checkSnapshotOptions = optionsCheck<SnapshotOptions>({ compact: BOO
 const BATCH_RULES = { maxBatchBytes: NUMBER, maxBatchesInFlight: NUMBER };
 export const checkBatchLimits = optionsCheck<BatchLimits>(BATCH_RULES);
 
-const SERVICE_NAME = matching('a name of a letter, then up to 63 letters, digits or -', /^[a-z][a-z\d-]{0,63}$/i);
+const SERVICE_NAME = matching(
+  'a name that consists of a letter followed by up to 63 letters, digits or -',
+  /^[a-z][a-z\d-]{0,63}$/i,
+);
 
 function checkServices(services: unknown): void {
   for (const [name, factory] of Object.entries(services as object)) {
@@ -219,19 +225,22 @@ export const WORKER_RULES: Rules<BareWorkerOptions> = {
   workerId: required(WORKER_ID),
   clusterId: required(CLUSTER_ID),
   scribes: required(ADDRESSES),
-  port: required({ ...integer(1, 65_535), expected: 'a fixed port from 1 to 65535: others find the worker by it' }),
+  port: required({
+    ...integer(1, 65_535),
+    expected: 'a fixed port from 1 to 65535, because other servers find the worker by its port',
+  }),
   machine: required({
     ...nested((machine, path) =>
       isEngine(machine as object) ? checkEngine(machine as Engine) : checkMachine(machine, path),
     ),
-    // Refuse a URL explicitly. It is an object too, and an easy mistake, because `startNode` accepts a URL as
-    // `machine`.
+    // A URL is an object too, so refuse it explicitly. Passing one is an easy mistake, because `startNode` does accept
+    // a URL as `machine`.
     accepts: (machine) => OBJECT.accepts(machine) && !(machine instanceof URL),
     expected: "an object such as { module: new URL('./machine.js', import.meta.url) }",
   }),
   services: nested(checkServices),
   snapshotLogBytes: rule(
-    '0, or a number of bytes from 1 MiB on',
+    '0, or a number of bytes of at least 1 MiB',
     (value) => typeof value === 'number' && (value === 0 || value >= MIN_SNAPSHOT_LOG_BYTES),
   ),
   retainLogBytes: integer(0),

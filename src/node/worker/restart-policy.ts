@@ -1,4 +1,7 @@
-/** Decides how a worker goes on after its state machine has died, or after the log that it needs was dropped. */
+/**
+ * Decides whether and when a worker restarts. A restart is needed after the state machine has crashed, or after the
+ * scribes have dropped log entries that the worker still needs.
+ */
 
 import type { Alarms } from '../../base/alarms/alarms.ts';
 import { CRASH_LOOP, RECURRING_MILLIS } from '../../base/alarms/kinds.ts';
@@ -11,12 +14,13 @@ import type { PoisonEntries } from './apply/poison-entries.ts';
 /** Errors that would recur at every restart, so the worker gives up. */
 const FINAL: readonly ErrorCode[] = ['SNAPSHOT_REFUSED', 'CODE_MISSING'];
 
-/** The worker starts again from a snapshot that covers `needs`, or it gives up. */
+/** Either the worker restarts from a snapshot that covers the log index `needs`, or it gives up because of `whyNot`. */
 export type RestartDecision = { readonly needs: Index } | { readonly whyNot: string };
 
 /**
- * Decides whether the worker restarts. `needs` is the index that its next snapshot must cover, or 0. If the state
- * machine has died at the same log entry again and again, this also makes the worker stop before that entry.
+ * Decides whether the worker restarts. The worker must then restore a snapshot that covers the log index `needs`, which
+ * is 0 if there is no such requirement. If the state machine keeps crashing at the same log entry, this function also
+ * makes the worker stop before that entry.
  */
 export function decideRestart(
   cause: unknown,
@@ -27,25 +31,26 @@ export function decideRestart(
   if (isScriptoriumError(cause) && FINAL.includes(cause.code)) return { whyNot: 'the state machine cannot be started' };
   if (!crashes.areInVain) return { needs };
   const index = crashes.lastAt;
-  if (index === null) return { whyNot: 'the state machine dies again and again without a command' };
+  if (index === null) return { whyNot: 'the state machine keeps crashing while it is not applying a command' };
   crashes.forgive();
   poison.stopBefore(index, cause instanceof Error ? cause.message : String(cause));
   return { needs: index }; // another worker may have got past the entry and stored a snapshot
 }
 
 /**
- * A second crash within this time raises an alarm. A single one does not, since a deposed leader's engine must restart.
+ * A second crash within this time raises an alarm. A single crash does not, because it can be routine: the engine of a
+ * deposed leader must always restart.
  */
 const LOOP_MILLIS = 10 * 60_000;
-/** Back off after this many crashes in quick succession. Finding a poison entry takes fewer. */
+/** Back off after this many crashes in quick succession. It takes fewer crashes to identify a poison entry. */
 const MAX_QUICK_CRASHES = 8;
 const QUICK_MILLIS = 2000;
 const BACKOFF_MILLIS = 3000;
 
 /**
- * Raises an alarm when a worker loses its state again and again. The worker's port is closed during each restart, so in
- * a tight crash loop nobody could ask for its status. The worker then backs off: it waits with its port open before it
- * rebuilds the state.
+ * Raises an alarm when a worker loses its state repeatedly. The worker's port is closed during each restart, so in a
+ * tight crash loop its status could not be requested. In such a loop the worker therefore backs off: it waits with its
+ * port open before it rebuilds the state.
  */
 export class CrashLoop {
   readonly #alarms: Alarms;

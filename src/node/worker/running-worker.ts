@@ -1,6 +1,6 @@
 /**
  * The interfaces through which background jobs and services reach the other parts of a running worker. They exist so
- * that those jobs need not import `WorkerIncarnation` or `WorkerNode`, which create them.
+ * that those jobs need not import `WorkerIncarnation` or `WorkerNode`, the classes that create the jobs.
  */
 
 import type { Alarms } from '../../base/alarms/alarms.ts';
@@ -35,14 +35,15 @@ export interface RunningWorker {
   transferLeadership(to: Incarnation): Promise<boolean>;
   /** Changes the cluster's configuration, with the same checks as for a client's request. */
   changeMembers(change: MembershipChange): Promise<void>;
-  /** Ends the incarnation. The next one starts from a snapshot that covers `needs`. */
+  /** Ends the incarnation. The next incarnation starts from a snapshot that covers the log index `needs`. */
   restart(cause: unknown, needs: Index): void;
 }
 
 /** The part of `ReplayGuard` that the host of an engine needs. */
 export interface EngineGuard {
   /**
-   * Reports that the engine's state differs from the state hash in `entry`. `what` names the part, without users' data.
+   * Reports that the engine's state differs from the state hash in `entry`. `what` describes the part that differs, and
+   * must not contain user data.
    */
   engineDiffers(entry: Index, what: string): void;
 }
@@ -61,7 +62,10 @@ export interface StateHost
   readonly naming: CodeUpgrade;
   /** Why the state could not serve a client now; null if it could. */
   readonly whyNotReady: string | null;
-  /** The error for commands sent to the worker; null if they are accepted. An engine takes commands on its own port. */
+  /**
+   * The error with which the worker refuses proposed commands; null if it accepts them. A worker with an engine refuses
+   * them, because an engine takes commands on its own port.
+   */
   readonly commandRefusal: ScriptoriumError | null;
   /** True if the host may use the bytes of a batch after applying it, so that their memory cannot be reused. */
   readonly keepsBatches: boolean;

@@ -11,9 +11,9 @@ import type { ServiceMetric, ServiceStatus } from '../../net/status/services.ts'
 import type { LogService } from '../client/log-service.ts';
 
 /**
- * Creates a service, synchronously. A worker calls it once it has reached the scribes, and again whenever it has
- * rebuilt its state or the service has failed. So a service must keep nothing that it cannot learn again from the
- * state.
+ * Creates a service, synchronously. A worker calls the factory when it has reached the scribes. It calls the factory
+ * again whenever it has rebuilt its state or the service has failed. So a service must be able to recover everything
+ * that it keeps in memory from the state machine's state.
  * @example const service: ServiceFactory = (worker) => ({ status: () => ({ stats: { leads: worker.isLeader() } }) });
  */
 export type ServiceFactory = (worker: WorkerContext) => Service;
@@ -25,44 +25,47 @@ export type ServiceFactory = (worker: WorkerContext) => Service;
  */
 export interface Service {
   /**
-   * Called with each query before the state machine sees it. Returns null to pass the query on, or else the answer, of
-   * at most 4 MiB. Callers expect a linearizable answer, so begin with `worker.read` or `worker.barrier`. A
-   * ScriptoriumError reaches the caller unchanged, and any other error as COMMAND_FAILED.
+   * Called with each query before the state machine sees it. Return null to pass the query on, or a promise of the
+   * answer, which may have up to 4 MiB. Callers expect a linearizable answer, so first call `worker.read` or
+   * `worker.barrier`. A ScriptoriumError reaches the caller unchanged; any other error arrives as COMMAND_FAILED.
    */
   read?(query: Uint8Array, caller: Caller): Promise<Uint8Array> | null;
   /**
-   * Backpressure on the leader. Returns null if commands of this size may enter the log now, or else the reason why
-   * not. Those commands and all later ones then wait until `worker.resumeWrites` is called, or fail at their deadline
-   * with DEADLINE_BEFORE_SEND and the reason. Commands with `evenIfFull` bypass this hook. Many commands may be
-   * admitted before the service sees their effect in `applied`, so enforce a hard limit in the state machine.
+   * Lets the service apply backpressure on the leader. Return null if commands of this size may enter the log now.
+   * Otherwise return the reason why not. Those commands and all later ones then wait until `worker.resumeWrites` is
+   * called. A command that reaches its deadline first fails with DEADLINE_BEFORE_SEND and that reason.
+   *
+   * Commands with `evenIfFull` bypass this hook. Many commands may be admitted before the service sees their effect in
+   * `applied`, so a hard limit must be enforced in the state machine.
    */
   admit?(bytes: number): string | null;
   /**
    * Called after entries were applied, before their callers are answered. `report` is the value that
-   * `StateMachine.report` returned under this service's name, if any. A service that the state machine requires is
-   * created only once there is a report, and gets that report first.
+   * `StateMachine.report` returned under this service's name, if any. If the state machine requires this service, the
+   * service is not created until there is a report for it, and the first call of this hook delivers that report.
    */
   applied?(report: unknown): void;
-  /** Called at the start, and when this worker may have begun or ceased to lead, or has another configuration. */
+  /** Called when the service starts, and whenever this worker's leadership or the configuration may have changed. */
   changed?(): void;
   /**
    * Called at the time set with `worker.wakeAt`. Calls never overlap. If it rejects, it is called again after 250 ms.
    */
   wake?(): Promise<void>;
   /**
-   * Called once a second and before each status, so it must be quick. Use `worker.alarms.update` here for alarms that
-   * no event triggers, such as a backlog that has lasted too long.
+   * Called once a second and before each status report, so it must be quick. Call `worker.alarms.update` here for
+   * alarms that depend on time and not on an event, such as a backlog that has lasted too long.
    */
   checkAlarms?(): void;
   /**
-   * What `status` and the dashboard show of this service: at most 64 KiB as JSON. Called often, so it must be quick.
+   * Returns what `scriptorium status` and the dashboard show for this service: at most 64 KiB as JSON. Called often, so
+   * it must be quick.
    */
   status?(): ServiceStatus | undefined;
-  /** What `/metrics` of this worker shows of this service. */
+  /** Returns this service's metrics, for the worker's `/metrics` page. */
   metrics?(): readonly ServiceMetric[];
-  /** Called before a planned stop, while the worker still serves. The worker waits for at most 5 s. */
+  /** Called before a planned stop, while the worker still serves requests. The worker waits up to 5 s for it. */
   flush?(): Promise<void>;
-  /** The last call, after `worker.signal` was aborted. The worker waits for at most 5 s. */
+  /** The last hook to be called, after `worker.signal` was aborted. The worker waits up to 5 s for it. */
   stop?(): Promise<void> | void;
 }
 
@@ -70,32 +73,32 @@ export interface Service {
 export interface Caller {
   /** For how many milliseconds the caller waits for the answer. */
   readonly timeoutMillis: number;
-  /** Aborted if the caller is gone. All queries of a connection share it, so listen with `onAbort`. */
+  /** Aborted if the caller is gone. All queries of a connection share this signal, so listen with `onAbort`. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** What a worker offers to one service. Its functions need no `this`. */
+/** What a worker offers to one service. Its functions do not use `this`, so they can be destructured. */
 export interface WorkerContext {
   /** The cluster that the worker belongs to. */
   readonly clusterId: string;
   /** The name by which operators know the worker. */
   readonly workerId: string;
-  /** Writes to the worker's log. For a problem that lasts, raise an alarm instead. */
+  /** Writes diagnostic messages to the worker's output. For a problem that persists, raise an alarm instead. */
   readonly logger: Logger;
-  /** The worker's list of alarms, which `check` shows. The alarms that a service has raised end when it ends. */
+  /** The worker's alarms, which `scriptorium check` shows. A service's alarms are cleared when the service stops. */
   readonly alarms: Alarms;
   /** Aborted when this service ends. */
   readonly signal: AbortSignal;
-  /** The worker as its own client. Commands take effect once, through whichever worker leads. */
+  /** A client of this cluster. It sends commands to whichever worker leads, and each takes effect at most once. */
   readonly client: LogService;
   /**
-   * Whether this worker believes that it leads. A deposed leader may briefly say true, so never rely on this for
+   * Whether this worker believes that it leads. A deposed leader may briefly return true, so never rely on this for
    * safety.
    */
   isLeader(): boolean;
-  /** The timestamp that a new entry would get, in milliseconds since 1970. It never goes back. */
+  /** The timestamp that a new entry would get, in milliseconds since 1970. It never decreases. */
   loggedMillis(): number;
-  /** Runs a linearizable query on the state machine. Rejects without a leader or quorum, or with COMMAND_FAILED. */
+  /** Runs a linearizable query. Rejects if there is no leader or quorum, or with COMMAND_FAILED if the query throws. */
   read(query: Uint8Array, timeoutMillis: number): Promise<Uint8Array>;
   /**
    * Resolves when this worker has applied all writes acknowledged before the call, and has called `Service.applied`.

@@ -1,7 +1,8 @@
 /**
- * Manages the services of one incarnation. This file decides which services run, and gives each its `BuiltInContext`.
- * Clients' queries and proposals pass through here on their way to the driver: a service may answer a query itself, or
- * hold a proposal back. supervised-service.ts guards each single service against its own faults.
+ * Manages the services of one worker incarnation. This file decides which services run, and gives each its
+ * `BuiltInContext`, through which it calls the worker. Clients' queries and proposals pass through here on their way to
+ * the driver: a service may answer a query itself, or make a proposal wait. supervised-service.ts protects the worker
+ * from the faults of a service.
  */
 
 import { periodicJob } from '../../base/alarms/periodic-job.ts';
@@ -66,7 +67,7 @@ export class Services {
     this.#admission = new Admission({
       clock: systemClock,
       outcomes: options.metrics.proposals,
-      // A worker that does not lead holds nothing back, so that clients are redirected to the leader at once.
+      // A worker that is not the leader admits everything, so that clients are redirected to the leader immediately.
       admit: (bytes, outOfLineBytes) =>
         driver.core.role !== 'leader' || worker.signal.aborted
           ? null
@@ -89,7 +90,10 @@ export class Services {
     });
   }
 
-  /** Starts and stops services as needed. Call it at the start, and when the role, configuration or code may change. */
+  /**
+   * Starts and stops services as needed. Call it at startup, and whenever the worker's role, the configuration or the
+   * code may have changed.
+   */
   changed(): void {
     const { options, driver, host, signal } = this.#worker;
     if (signal.aborted) return;
@@ -122,7 +126,8 @@ export class Services {
   }
 
   /**
-   * Refuses a proposal, holds it back, or passes it to the driver. Synthetic load is never held: no service sees it.
+   * Refuses a proposal, makes it wait, or passes it to the driver. Synthetic load never waits, because no service sees
+   * it.
    */
   propose(proposal: Proposal): void {
     const { options, driver, host } = this.#worker;
@@ -133,7 +138,8 @@ export class Services {
       (outOfLineValue === undefined ? null : this.#whyNoOutOfLineValue(proposal, outOfLineValue));
     if (refusal !== null) options.metrics.proposals.fail(proposal, refusal);
     else if ((evenIfFull && outOfLineValue === undefined) || isSynthetic) driver.propose(proposal);
-    // Do not let this command wait in the driver during an election. If this worker won, it would bypass admission.
+    // During an election, the driver queues proposals, and appends them if this worker wins. That would bypass the
+    // services' backpressure, so refuse a command that they would not admit.
     else if (driver.core.awaitsLeader && this.#whyNotAdmitted(proposal.bytes) !== null)
       options.metrics.proposals.fail(proposal, driver.notLeader());
     else this.#admission.propose(proposal);
@@ -164,8 +170,9 @@ export class Services {
   }
 
   /**
-   * The services that new code must still require: those that store data blobs. Only such a service can say which data
-   * blobs an entry needs. Without it, an archive that lags would copy the entries but not their data blobs.
+   * The services that new code must still require, which are the built-in services that store data blobs. Only such a
+   * service can say which data blobs an entry needs. If an upgrade removed it, an archive that is still catching up
+   * would copy the older entries without their data blobs.
    */
   get indispensable(): readonly string[] {
     const { serviceTable } = this.#worker.options;
@@ -199,12 +206,12 @@ export class Services {
     const owner = this.#dataBlobOwners.find((service) => service.mayHave('outOfLineValues'));
     if (owner?.hooks === null) return owner.unavailable;
     const policy = owner?.hooks.outOfLineValues;
-    // A new leader may not yet have applied the code upgrade that brings the service for out-of-line values.
+    // A new leader may not yet have applied the code upgrade that starts the service for out-of-line values.
     if (policy === undefined && driver.appliedTerm < driver.core.term)
       return new ScriptoriumError('NO_LEADER', 'the leader is still applying the log; retry');
     try {
       if (policy === undefined)
-        throw new Error('this cluster runs no named logs, and only they take out-of-line values');
+        throw new Error('only named logs accept out-of-line values, and this cluster runs no named logs');
       checkArgument('outOfLineValues.dataBlobBytes', policy.dataBlobBytes, integer(1));
       checkArgument('outOfLineValues.dataBlobMillis', policy.dataBlobMillis, integer(1, 3_600_000));
       driver.proposals.dataBlobLimits = policy;
@@ -227,8 +234,8 @@ export class Services {
     const { driver, host } = this.#worker;
     const { memory } = host;
     const refusal = isFull(memory) ? memoryFull(memory) : isSynthetic ? syntheticRefusal(this.#snapshots.status) : null;
-    // During an election, answer "not leader". The command must not wait here, since this worker would refuse it
-    // anyway.
+    // Only the leader returns the refusal. Other workers answer "not leader" immediately, even during an election. The
+    // command must not wait for the election, because this worker would have to refuse it after winning.
     return refusal === null || driver.core.role === 'leader' ? refusal : driver.notLeader();
   }
 
@@ -258,8 +265,7 @@ export class Services {
     if (tier !== undefined) return tier;
     const { archive, coldThrough = 0 } = this.#worker.driver.core.configuration.configuration;
     if (archive === undefined) return null;
-    const refuse = () =>
-      Promise.reject(new ScriptoriumError('UNREACHABLE', 'the service of the archive is down; retry'));
+    const refuse = () => Promise.reject(new ScriptoriumError('UNREACHABLE', 'the archive service is down; retry'));
     return { url: archive.url, through: coldThrough, read: refuse };
   }
 
@@ -291,7 +297,7 @@ export class Services {
         `the services ${name} and ${other.name} both store data blobs; remove one`,
       );
     if (owners.length === 0)
-      throw new ScriptoriumError('BAD_OPTION', `to store data blobs, ${name} needs the hook liveDataBlobs`);
+      throw new ScriptoriumError('BAD_OPTION', `to store data blobs, ${name} needs the hook \`liveDataBlobs\``);
   }
 
   #openDataBlobs(name: string): DataBlobStore {
@@ -303,7 +309,7 @@ export class Services {
         scribes: members.voterAddresses,
       }),
       async (id, plan) => {
-        await Promise.resolve(); // a service may be called in the middle of the driver's step
+        await Promise.resolve(); // the service may have been called from within a driver step; let that step finish
         return await driver.appendPlan(id, plan);
       },
     );
@@ -405,16 +411,19 @@ export class Services {
   }
 }
 
-/** Synthetic load is refused after this many failed snapshots in a row. Fewer may just mean that a server restarted. */
+/** Synthetic load is refused after this many failed snapshots in a row. Fewer failures may come from a mere restart. */
 const MAX_FAILURES = 3;
 
-/** Returns an error if no snapshot can be expected, because only a snapshot removes synthetic load from the disks. */
+/**
+ * Returns an error if snapshots are off or keep failing, and otherwise null. Only a snapshot removes synthetic load
+ * from the disks.
+ */
 function syntheticRefusal({ logBytes, failures, lastError }: SnapshotsStatus): ScriptoriumError | null {
   if (logBytes !== null && failures < MAX_FAILURES) return null;
   const why =
     logBytes === null
-      ? 'this cluster takes no snapshots; give its state machine `snapshot` and `restore`, and leave `snapshotLogBytes` on'
-      : `its snapshots fail (${lastError}); fix that first`;
+      ? 'this cluster takes no snapshots; give its state machine `snapshot` and `restore`, and do not set `snapshotLogBytes` to 0'
+      : `snapshots are failing (${lastError}); fix that first`;
   return new ScriptoriumError(
     'SNAPSHOT_REFUSED',
     `no synthetic load was appended, as it would stay in the log: ${why}`,
@@ -422,19 +431,21 @@ function syntheticRefusal({ logBytes, failures, lastError }: SnapshotsStatus): S
 }
 
 /**
- * Throws BAD_OPTION for an implausible catalog. The scribes permanently delete data blobs that a catalog leaves out.
+ * Throws BAD_OPTION for an implausible catalog. A mistake would be costly, because the scribes permanently delete the
+ * data blobs that a catalog leaves out. `open` lists the data blobs that are open for out-of-line values.
  */
 function checkCatalog(catalog: DataBlobCatalog, open: readonly number[]): void {
-  const refusal = (why: string) => new ScriptoriumError('BAD_OPTION', `the catalog deletes nothing: ${why}`);
+  const refusal = (why: string) =>
+    new ScriptoriumError('BAD_OPTION', `the catalog is refused, and deletes nothing: ${why}`);
   if (
     ![catalog.index, catalog.through, catalog.live, catalog.open]
       .flat()
       .every((id) => Number.isSafeInteger(id) && id >= 0)
   )
-    throw refusal('index and through must be whole numbers, and live and open lists of the ids of data blobs');
+    throw refusal('`index` and `through` must be whole numbers, and `live` and `open` must be lists of data blob ids');
   if (catalog.live.some((id) => id > catalog.through))
-    throw refusal('a live data blob is above through; raise that in packOpened');
+    throw refusal('the id of a live data blob is above `through`; raise `through` in `packOpened`');
   const killed = open.find(deadBy(catalog));
   if (killed !== undefined)
-    throw refusal(`data blob ${killed} takes out-of-line values after entry ${catalog.index}; list it in open`);
+    throw refusal(`data blob ${killed} receives out-of-line values after entry ${catalog.index}; list it in \`open\``);
 }

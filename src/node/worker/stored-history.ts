@@ -29,21 +29,21 @@ import type { DataBlobHolder, StoredHistory } from './built-in-service.ts';
 import { whyDistrusted } from './code/bundles.ts';
 import type { Proposal } from './proposals/proposals.ts';
 
-/** What the caller knows about the scribes. The caller is a worker, or a command that an operator runs. */
+/** What the user of `HistoryOnScribes` knows about the scribes. That user is a worker, or a command-line tool. */
 export interface KnownScribes {
   readonly access: Access;
   readonly members: { readonly memberAddresses: readonly string[]; readonly voterAddresses: readonly string[] };
   configuration(): Configuration;
   /** The last committed entry with an out-of-line value; null if none is known. */
   lastOutOfLineEntry(): EntryId | null;
-  /** Proposes an entry. Absent if the caller is not a worker. */
+  /** Proposes an entry. Only a worker has this method. */
   propose?(proposal: Proposal): void;
 }
 
 export class HistoryOnScribes implements StoredHistory {
   readonly #known: KnownScribes;
   readonly #peers: Peers;
-  /** The scribes that have not answered the last `markArchived` yet. They get no further one until they do. */
+  /** The scribes that have not yet answered the last `markArchived` request. They are skipped until they answer. */
   readonly #busy = new Set<Peer>();
 
   /** Aborting `signal` closes the links. */
@@ -131,7 +131,7 @@ export class HistoryOnScribes implements StoredHistory {
     const absence = answers.length < this.#voters.length ? 'UNREACHABLE' : 'RANGE_GONE';
     return async (id, verifiesEnd = false) => {
       const { size = 0, sources = [] } = found.get(id) ?? {};
-      if (size === 0) throw new ScriptoriumError(absence, `no scribe that answers has data blob ${id}`);
+      if (size === 0) throw new ScriptoriumError(absence, `no reachable scribe has data blob ${id}`);
       if (verifiesEnd && sources.length < enough)
         throw new ScriptoriumError(absence, `too few scribes still have data blob ${id} to tell where it ends`);
       const parts: Uint8Array[] = [];
@@ -144,8 +144,8 @@ export class HistoryOnScribes implements StoredHistory {
     const configuration = this.#known.configuration();
     const statuses = await this.#peers.scribes(this.#known.members.memberAddresses);
     const links = this.#at(statuses.map(({ address }) => address));
-    // Wait for all scribes, not just a quorum. Otherwise the slowest scribe would never be allowed to delete cold
-    // blobs.
+    // Wait for all scribes, not just a quorum. A scribe is permitted to delete cold blobs only if it is in the result,
+    // so the slowest scribe would otherwise keep them forever.
     const answers = await listDataBlobsOfAll(links);
     return statuses.flatMap(({ address, status }) => {
       const link = links.find((peer) => peer.address === address);
@@ -164,8 +164,9 @@ export class HistoryOnScribes implements StoredHistory {
   }
 
   /**
-   * Lists the data blobs on `enough` scribes, a number that overlaps every quorum. A quorum is first made to keep all
-   * out-of-line values, so at least one of the listed scribes has the end of each data blob.
+   * Lists the data blobs of at least `enough` scribes, a number so high that they include a member of every quorum.
+   * First asks a quorum to keep all committed out-of-line values. So at least one of the listed scribes has the last
+   * bytes of each data blob.
    */
   async #listDataBlobs(): Promise<{ readonly answers: readonly DataBlobList[]; readonly enough: number }> {
     const holders = this.#voters;
@@ -177,7 +178,7 @@ export class HistoryOnScribes implements StoredHistory {
     if (answers.length >= enough) return { answers, enough };
     throw new ScriptoriumError(
       'UNREACHABLE',
-      failure(`it takes ${enough} scribes to find all data blobs`, failed, 'not-executed').message,
+      failure(`${enough} scribes must answer to find all data blobs`, failed, 'not-executed').message,
     );
   }
 

@@ -1,7 +1,10 @@
 /**
- * Runs one service, and shields the worker from it. If a hook throws, hangs or returns nonsense, the worker continues,
- * every query still gets an answer or an error, and an alarm is raised. A service that may have missed a change of the
- * state must not answer again, so its instance is stopped, and the factory creates a new one a second later.
+ * Runs one service, and shields the worker from its bugs. A service is a set of callbacks ("hooks") that a factory
+ * function creates. If a hook throws, hangs or returns an invalid result, an alarm is raised, the worker continues, and
+ * every query still gets an answer or an error.
+ *
+ * If a failure may have made the service miss a change of the state, its answers can no longer be trusted. That
+ * instance of the service is then stopped, and the factory creates a new instance a second later.
  */
 
 import { types } from 'node:util';
@@ -24,14 +27,15 @@ const RETRY_MILLIS = 250;
 /** Longest sleep before a `wakeAt` time is checked again. The scribes' clocks, which set the log's time, may jump. */
 const MAX_SLEEP_MILLIS = 10_000;
 /**
- * `wake` and `liveDataBlobs` count as hanging after this time. `read` does so this long after its caller's deadline.
+ * A call of the hook `wake` or `liveDataBlobs` counts as hanging after this time. A call of `read` counts as hanging
+ * this long after the query's deadline.
  */
 const HANG_MILLIS = 30_000;
-/** An alarm is raised when a service has admitted no command for this long. */
+/** An alarm is raised when the hook `admit` has been refusing commands for this long. */
 const HELD_MILLIS = 10_000;
 const STOP_MILLIS = 5000;
 const MAX_STATUS_BYTES = 64 * 1024;
-/** Errors that show that the service made a bad call. Others, such as a lost quorum, are the cluster's problem. */
+/** Errors that show that the service made an invalid call. Other errors, such as a lost quorum, are not its fault. */
 const CALLERS_FAULTS: readonly ErrorCode[] = ['BAD_OPTION', 'BAD_FRAME', 'COMMAND_FAILED', 'TOO_LARGE'];
 /** Errors that mean that stored data could not be read. */
 const READ_FAULTS: readonly ErrorCode[] = ['CORRUPT', 'IO_ERROR', 'STORE_FAILED'];
@@ -42,7 +46,10 @@ export interface Supervision {
   readonly wakeClock: Clock;
   readonly alarms: Alarms;
   contextOf(signal: AbortSignal, name: string): Omit<BuiltInContext, 'wakeAt'>;
-  /** Asks the state machine for a report, which soon leads to a call of `applied` or `missedReport`. */
+  /**
+   * Asks the state machine for a report, which is the value that `StateMachine.report` returns for a service. Soon
+   * afterwards, `applied` or `missedReport` is called.
+   */
   requestReport(): void;
 }
 
@@ -82,7 +89,7 @@ export class SupervisedService {
   #awaitsReport = false;
   /** Why and since when `admit` has been refusing commands; null if its last call admitted them. */
   #refusal: { readonly why: string; readonly since: number } | null = null;
-  /** The failure because of which the service is down; null if no hook has failed. */
+  /** Describes the failure that took the service down; null if the service is not down because of a failure. */
   #fault: string | null = null;
   #cancelRestart: (() => void) | null = null;
   #isStopped = false;
@@ -101,11 +108,11 @@ export class SupervisedService {
 
   /** The error for calls that need the service while it is down. Its code makes clients retry. */
   get unavailable(): ScriptoriumError {
-    const why = this.#fault === null ? 'starts or stops' : `has failed (${this.#fault})`;
+    const why = this.#fault === null ? 'is starting or stopping' : `has failed (${this.#fault})`;
     return new ScriptoriumError('NO_LEADER', `the service ${this.name} of this worker ${why}; retry`);
   }
 
-  /** Whether the service has this hook when it runs. If it has never run, a required service is assumed to have it. */
+  /** Whether the service had this hook when it last ran. If it has never run, a required service is assumed to. */
   mayHave(hook: keyof BuiltInService): boolean {
     return this.#lastHooks === null ? this.isRequired : this.#lastHooks[hook] !== undefined;
   }
@@ -148,7 +155,7 @@ export class SupervisedService {
     if (this.#instance?.worker.isLeader() === false) this.#parts.alarms.clear(FAILING_JOB, this.name);
   }
 
-  /** Calls a hook whose event the service must not miss. If the hook throws or rejects, the service is restarted. */
+  /** Calls a hook for an event that the service must not miss. If the hook throws or rejects, restarts the service. */
   notify(hook: string, call: (hooks: BuiltInService) => unknown): void {
     const instance = this.#instance;
     if (instance === null) return;
@@ -195,7 +202,8 @@ export class SupervisedService {
   }
 
   /**
-   * Updates the service's own alarms, and the alarms about it. `isHolding` says whether commands are being held back.
+   * Lets the service update its own alarms, and updates the alarms about hanging or refusing hooks. `isHolding` says
+   * whether the worker is currently making commands wait.
    */
   checkAlarms(isHolding: boolean): void {
     if (this.#isStopped) return;
@@ -205,10 +213,10 @@ export class SupervisedService {
     } catch (error) {
       this.#noteFault('checkAlarms', error);
     }
-    if (this.#instance?.waker.isHanging === true) this.#noteFault('wake', 'it does not end');
+    if (this.#instance?.waker.isHanging === true) this.#noteFault('wake', 'it did not finish in time');
     const refusal = this.#refusal;
     const isHeld = isHolding && refusal !== null && clock.now() - refusal.since >= HELD_MILLIS;
-    const message = isHeld ? `the service ${this.name} admits no commands` : null;
+    const message = isHeld ? `the service ${this.name} is holding back all commands` : null;
     alarms.update(HELD_WRITES, message, { key: this.name, cause: refusal?.why });
   }
 
@@ -238,7 +246,7 @@ export class SupervisedService {
 
   #noteFault(hook: string, error: unknown): string {
     const text = `${hook}: ${shown(error)}`;
-    this.#raiseAlarm(FAILED_SERVICE, 'fails', text);
+    this.#raiseAlarm(FAILED_SERVICE, 'is failing', text);
     return text;
   }
 
@@ -301,7 +309,7 @@ export class SupervisedService {
   #within<Result>(millis: number, call: () => Result): Promise<Awaited<Result>> {
     let cancel = (): void => {};
     return new Promise<Awaited<Result>>((resolve, reject) => {
-      cancel = this.#parts.clock.setTimer(millis, () => reject(new Error('it does not end')));
+      cancel = this.#parts.clock.setTimer(millis, () => reject(new Error('it did not finish in time')));
       Promise.resolve(call()).then(resolve, reject);
     }).finally(() => cancel());
   }
@@ -317,7 +325,7 @@ export class SupervisedService {
       if (hooks !== this.hooks) return false;
       if (isOwnFault(error)) this.#noteFault('wake', error);
       else if (this.#instance?.worker.isLeader() === true && (error as ScriptoriumError).code !== 'CLOSED')
-        this.#raiseAlarm(FAILING_JOB, 'cannot do what is due', error);
+        this.#raiseAlarm(FAILING_JOB, 'cannot run its scheduled work', error);
       return false;
     }
   }
@@ -331,7 +339,7 @@ export class SupervisedService {
       answer.then(
         (bytes) => {
           if (!this.#reads.delete(open)) return;
-          if (!types.isUint8Array(bytes)) reject(this.#readFailure('its answer is no Uint8Array'));
+          if (!types.isUint8Array(bytes)) reject(this.#readFailure('its answer must be a Uint8Array'));
           else if (bytes.length > MAX_RESULTS_BYTES) reject(tooLarge(bytes));
           else resolve(bytes);
         },
@@ -341,13 +349,13 @@ export class SupervisedService {
   }
 
   /**
-   * Rejects overdue reads. A connection allows only so many open queries, so hanging reads would eventually block it.
+   * Rejects overdue reads. Each connection has a limit on open queries, so hanging reads would eventually block it.
    */
   #endHangingReads(): void {
     const now = this.#parts.clock.now();
     for (const open of this.#reads)
       if (open.hangsAt > now) this.#readTimer.want(open.hangsAt);
-      else if (this.#reads.delete(open)) open.reject(this.#readFailure('it does not end'));
+      else if (this.#reads.delete(open)) open.reject(this.#readFailure('it did not finish in time'));
   }
 
   #readFailure(cause: unknown): ScriptoriumError {
@@ -355,17 +363,20 @@ export class SupervisedService {
       if (READ_FAULTS.includes(cause.code)) this.#raiseAlarm(FAILED_READ, 'could not read stored data', cause);
       return cause;
     }
-    const message = `the service ${this.name} has failed in ${this.#noteFault('read', cause)}; correct the service`;
+    const message = `the service ${this.name} has failed in ${this.#noteFault('read', cause)}; fix the service`;
     return new ScriptoriumError('COMMAND_FAILED', message, { outcome: 'not-executed' });
   }
 
-  /** Calls the hook, and returns a validated JSON copy of its result, which cannot throw or overflow a frame later. */
+  /**
+   * Calls the hook, and returns a validated JSON copy of its result. Unlike the original, the copy cannot throw when it
+   * is serialized later. A status is also limited in size, so that it fits in a frame.
+   */
   #dataOf<Data>(hook: 'status' | 'metrics', shape: Rule): Data | undefined {
     try {
       const json: string | undefined = JSON.stringify(atOnce(this.hooks?.[hook]?.()));
       if (json === undefined) return undefined;
       if (hook === 'status' && Buffer.byteLength(json) > MAX_STATUS_BYTES)
-        throw new RangeError(`it has more than ${MAX_STATUS_BYTES} bytes`);
+        throw new RangeError(`its result must be at most ${MAX_STATUS_BYTES} bytes of JSON`);
       const data: Data = JSON.parse(json);
       checkArgument('result', data, shape);
       return data;
@@ -377,8 +388,8 @@ export class SupervisedService {
 }
 
 /**
- * The timer behind `wakeAt`. On the leader, it calls `ring` at a time of the log's clock, and retries until that
- * succeeds.
+ * The timer that implements `wakeAt`. On the leader, it calls `ring` when the log's clock (`loggedMillis`) reaches the
+ * requested time, and retries until `ring` succeeds.
  */
 class Waker {
   readonly #clock: Clock;
@@ -386,7 +397,7 @@ class Waker {
   readonly #ring: () => Promise<boolean>;
   readonly #timer: WakeTimer;
   #at: number | null = null;
-  /** True if `set` was called while `ring` was running. The new time must then not be cleared. */
+  /** True if `set` was called while `ring` was running. `#at` then holds a new time, and must not be cleared. */
   #isSetAnew = false;
   #retryAt = 0;
   #ringingSince: number | null = null;
@@ -436,14 +447,17 @@ class Waker {
   }
 }
 
-/** Returns `result`, but throws if it is a promise: a hook that is `async` by mistake could crash the process. */
+/**
+ * Returns the result of a hook that must be synchronous, and throws if that result is a promise. If the hook is `async`
+ * by mistake, its unhandled rejection could otherwise crash the process.
+ */
 function atOnce<Result>(result: Result): Result {
   if (!(result instanceof Promise)) return result;
   result.catch(() => {});
-  throw new TypeError('it must return at once, not a promise');
+  throw new TypeError('it must return synchronously, not a promise');
 }
 
 const isOwnFault = (error: unknown): boolean => !isScriptoriumError(error) || CALLERS_FAULTS.includes(error.code);
 
 const tooLarge = ({ length }: Uint8Array): ScriptoriumError =>
-  new ScriptoriumError('TOO_LARGE', `the answer has ${length} bytes, more than a frame holds; ask for less`);
+  new ScriptoriumError('TOO_LARGE', `the answer has ${length} bytes, and does not fit in a frame; request less data`);

@@ -5,7 +5,7 @@
  *
  * The other files of this folder:
  * - nodes.ts adapts a scribe, a worker or a node to the interface `Answers`, which supplies the data of the pages.
- * - pages.ts turns a path and those data into a response, whose type is in page.ts.
+ * - pages.ts builds the response for a path from that data. page.ts defines the type of the response.
  * - metrics.ts lists the Prometheus metrics, and exposition.ts converts them for the library prom-client.
  * - serve-admin.ts is the public function that starts this server in a user's program.
  */
@@ -24,7 +24,7 @@ interface AdminOptions extends Answers {
   readonly host: string;
   /** Port to listen on; 0 picks a free one. */
   readonly port: number;
-  /** Default: only this machine may connect. */
+  /** By default, only clients on the same host may connect. */
   readonly security?: Security;
 }
 
@@ -42,11 +42,11 @@ export interface AdminServer {
 const MAX_CONNECTIONS = 64;
 const MAX_HEADER_BYTES = 8192;
 
-/** Returns the page for a request, or a refusal. `isUnauthenticated`: the client uses TLS without a certificate. */
+/** Returns the page for a request, or a refusal. `isUnauthenticated` is true for a TLS client without a certificate. */
 async function answer(request: IncomingMessage, options: AdminOptions, isUnauthenticated: boolean): Promise<Page> {
   const [path = ''] = (request.url ?? '').split('?');
   if (!PROBES.includes(path)) {
-    if (isUnauthenticated) return plain(403, 'this needs a certificate of the cluster');
+    if (isUnauthenticated) return plain(403, 'this page requires a client certificate of the cluster');
     if (!isOwnName(request, options))
       return plain(421, 'use `localhost`, an IP address, or the name that this server advertises');
   }
@@ -77,7 +77,7 @@ function responseOf({ code, body, headers }: Page, method: string): Response {
     headers: {
       ...headers,
       'content-length': String(Buffer.byteLength(body)),
-      // Serve one request per connection. Otherwise a slow client could occupy one of the few connections for long.
+      // Serve one request per connection, so that a slow client cannot keep one of the few connections occupied.
       connection: 'close',
     },
   });
@@ -98,7 +98,7 @@ export async function startAdminServer(options: AdminOptions): Promise<AdminServ
     port.admit(socket);
     request.resume();
     const page = await answer(request, options, unauthenticated.has(socket));
-    port.dismiss(socket); // otherwise a client that never reads the response would occupy a connection for ever
+    port.dismiss(socket); // otherwise a client that never reads the response would occupy a connection forever
     return responseOf(page, method);
   });
   const server = createServer({ maxHeaderSize: MAX_HEADER_BYTES }, listener);

@@ -1,6 +1,6 @@
 /**
  * The Prometheus metrics that `/metrics` serves for a process, a scribe and a worker. The servers keep these counts
- * whether or not anybody scrapes them; this file only reads them at each scrape.
+ * whether or not they are scraped; this file only reads them at each scrape.
  */
 
 import { readdirSync } from 'node:fs';

@@ -24,8 +24,9 @@ const dashboardOf = (overview: () => Promise<Overview>) => async (): Promise<Das
   describeOverview(await overview());
 
 /**
- * A further server in the worker's process, such as an HTTP port for clients, that adds to the status and the metrics.
- * It cannot report as one of the worker's services, because it stays open while the worker rebuilds its state.
+ * An additional listener in the worker's process, such as an HTTP port for clients, that has its own status and
+ * metrics. It cannot be one of the worker's services: those restart when the worker rebuilds its state, and the port
+ * stays open.
  */
 interface ReportingPort {
   status(): object;

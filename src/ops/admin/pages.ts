@@ -17,8 +17,8 @@ import { type Page, pageOf, plain } from './page.ts';
 /** Supplies the data that the pages show. nodes.ts implements it for scribes, workers and nodes. */
 export interface Answers {
   /**
-   * The `host:port` at which other servers reach this server. Without TLS, the admin server only accepts known names in
-   * the `Host` header, and this host is one of them.
+   * The `host:port` at which other servers reach this server. Without TLS, the admin server checks a request's `Host`
+   * header against a list of known names, which includes the host of this address.
    */
   readonly advertised?: string;
   /** Returns the reason why the server cannot do its work, as text; null if it can. */
@@ -48,7 +48,7 @@ let dashboard: Dashboard | null = null;
 
 /** Returns the response to an HTTP request. It never rejects: an error becomes a response with the status 500. */
 export async function pageAt(method: string, path: string, answers: Answers): Promise<Page> {
-  if (method !== 'GET' && method !== 'HEAD') return plain(405, 'only GET');
+  if (method !== 'GET' && method !== 'HEAD') return plain(405, 'the method must be GET or HEAD');
   return await render(path, answers).catch((error: unknown) => plain(500, `${error}`));
 }
 
@@ -79,6 +79,6 @@ async function render(path: string, answers: Answers): Promise<Page> {
         'referrer-policy': 'no-referrer',
       });
     default:
-      return plain(404, 'there is /livez, /readyz, /status, /metrics and the dashboard at /');
+      return plain(404, 'no such page; use /livez, /readyz, /status, /metrics, or / for the dashboard');
   }
 }

@@ -5,7 +5,7 @@ import type { AdminServer } from './admin-server.ts';
 
 /** Where `serveAdmin` listens. */
 export interface ServeAdminOptions {
-  /** Address to listen on. An address other than loopback needs a worker that was started with `tls` or `insecure`. */
+  /** Address to listen on. Unless it is a loopback address, the worker must have the option `tls` or `insecure`. */
   readonly host: string;
   /** Port to listen on; 0 picks a free one. */
   readonly port: number;
@@ -17,7 +17,7 @@ const checkOptions = optionsCheck<ServeAdminOptions>({
 });
 
 const SERVER = rule(
-  'a WorkerNode; a node of startNode has node.admin()',
+  'a WorkerNode; for a node made by startNode, use node.admin() instead',
   (value) => 'security' in Object(value) && 'propose' in Object(value),
 );
 

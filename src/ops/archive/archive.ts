@@ -9,8 +9,8 @@
  * - A pointer is an empty object whose name helps to find a snapshot, or the start of the log.
  * - The writer lock names the one leader that may write.
  *
- * There is no index object: a listing of the names is enough to plan a restore. A writer must therefore put a segment
- * or a snapshot only after the bundles and data blobs that it needs, so that everything listed can be restored.
+ * There is no index object: a listing of the names is enough to plan a restore. Everything that is listed must thus be
+ * restorable. So a segment or a snapshot must be written only after the bundles and data blobs that it needs.
  *
  * The class `Archive` adds checksums or encryption to every object that it writes, and checks all content that it
  * returns. The rest of this folder:
@@ -63,12 +63,12 @@ import { Lister } from './lister.ts';
 import type { Restorable } from './plan/spans.ts';
 import type { ByteRange, Store } from './store/store.ts';
 
-/** The most memory kept in unused upload buffers. It covers all the objects that a busy leader puts at one time. */
+/** The maximum size of the upload buffers that are kept for reuse. It suffices for a busy leader's parallel uploads. */
 const MAX_IDLE_BYTES = 48 * 1024 * 1024;
 
 type Kind = keyof typeof MAX_CONTENT_BYTES;
 
-/** A check that is awaited before each put or delete, and rejects to forbid it. `key` names the object being put. */
+/** A check that runs before each put or delete, and forbids it by rejecting. `key` names the object being put. */
 export type Guard = (key?: string) => Promise<void>;
 
 export interface ArchivedSnapshot extends SnapshotHead, SnapshotSource {}
@@ -115,8 +115,8 @@ export class Archive {
   }
 
   /**
-   * Rejects with WRONG_KEY unless the newest given segment was written with this archive's encryption key. If there is
-   * no segment, the newest snapshot is checked. Damage to the object is ignored.
+   * Rejects with WRONG_KEY unless the newest of `segments` was written with this archive's encryption key. If there is
+   * no segment, checks the newest of `snapshots` instead. Does not reject if the checked object is merely damaged.
    */
   async checkKey({ segments, snapshots }: Restorable, signal?: AbortSignal): Promise<void> {
     const [key] = [...segments.slice(-1).map(segmentKey), ...snapshots.slice(-1).map(snapshotKey)];
@@ -137,7 +137,8 @@ export class Archive {
   getSegment(name: SegmentName, signal?: AbortSignal): Promise<Segment> {
     return this.#get('segment', segmentKey(name), signal, (content) => {
       const segment = decodeSegment(content);
-      if (segmentKey(nameOfSegment(segment.batches)) !== segmentKey(name)) throw new Error('it has other entries');
+      if (segmentKey(nameOfSegment(segment.batches)) !== segmentKey(name))
+        throw new Error('its entries do not match its name');
       return segment;
     });
   }
@@ -171,7 +172,8 @@ export class Archive {
   async getSnapshot(name: SnapshotName, signal?: AbortSignal): Promise<ArchivedSnapshot> {
     const head = await this.#get('snapshot', snapshotKey(name), signal, (content) => {
       const found = decodeSnapshotHead(content);
-      if (snapshotKey(nameOfSnapshot(found.snapshot)) !== snapshotKey(name)) throw new Error('it is another snapshot');
+      if (snapshotKey(nameOfSnapshot(found.snapshot)) !== snapshotKey(name))
+        throw new Error('its manifest does not match its name');
       return found;
     });
     return { ...head, blocks: () => this.#blocks(name, head.snapshot, signal) };
@@ -182,13 +184,13 @@ export class Archive {
    * index 0 the segment with entry 1. Rejects with RANGE_GONE if that object is gone while its pointer still exists.
    */
   async checkStart(index: number, signal?: AbortSignal): Promise<void> {
-    // Retention may run meanwhile, and deletes a pointer before its object. Checking in the opposite order keeps such a
-    // deletion from looking like a loss.
+    // Retention may be running concurrently. It deletes the pointer first and then the object, so check the object
+    // first and then the pointer. A regular deletion then never looks like a loss.
     if ((await this.lister(signal).hasStart(index)) || !(await this.has(startKey(index), signal))) return;
     const what = index === 0 ? 'the beginning of the log' : `the snapshot of entry ${index}`;
     throw new ScriptoriumError(
       'RANGE_GONE',
-      `${what} is missing from the archive (to do without it, delete ${this.#path(startKey(index))})`,
+      `${what} is missing from the archive; to continue without it, delete ${this.#path(startKey(index))}`,
     );
   }
 
@@ -214,8 +216,8 @@ export class Archive {
     await this.putDataBlob(id, parts, signal);
     const stored = await this.getDataBlob(id, signal).catch((error: Error) => error);
     if (stored instanceof Error || !Buffer.concat(parts).equals(stored)) {
-      const why = stored instanceof Error ? stored.message : 'it has other bytes';
-      throw new ScriptoriumError('STORE_FAILED', `${this.url} has not kept data blob ${id}: ${why}`);
+      const why = stored instanceof Error ? stored.message : 'the bytes that were read back differ';
+      throw new ScriptoriumError('STORE_FAILED', `${this.url} did not store data blob ${id} correctly: ${why}`);
     }
   }
 
@@ -258,7 +260,10 @@ export class Archive {
     return (await this.#store.get(this.#path(key), { offset: 0, length: 1 }, signal)) !== null;
   }
 
-  /** Writes a worker's mark: an empty object that the leader looks for, to learn whether both use the same store. */
+  /**
+   * Writes a worker's mark, which is an empty object. The leader looks for the mark to check that it and the worker use
+   * the same store.
+   */
   async putMark(incarnation: string, signal?: AbortSignal): Promise<void> {
     await this.#guard?.();
     await this.#store.put(this.#path(markKey(incarnation)), [new Uint8Array(0)], signal);
@@ -291,7 +296,7 @@ export class Archive {
       yield* checkedBlocks(snapshot, path, this.#uncheckedBlocks(name, snapshot.blocks, signal));
     } catch (error) {
       const isMismatch = isScriptoriumError(error) && error.code === 'BAD_SNAPSHOT';
-      throw isMismatch ? damaged(path, 'its parts have other blocks than it describes', error) : error;
+      throw isMismatch ? damaged(path, 'the blocks in its parts do not match its manifest', error) : error;
     }
   }
 
@@ -306,7 +311,7 @@ export class Archive {
     if (sizeOf(parts) > MAX_CONTENT_BYTES[kind])
       throw new ScriptoriumError(
         'TOO_LARGE',
-        `a ${kind === 'dataBlob' ? 'data blob' : kind} in the archive has at most ${MAX_CONTENT_BYTES[kind]} bytes`,
+        `a ${kind === 'dataBlob' ? 'data blob' : kind} in the archive must be at most ${MAX_CONTENT_BYTES[kind]} bytes`,
       );
     const buffer = this.#pool.take(storedSize(sizeOf(parts), this.#key !== null));
     const stored = this.#envelope(key).wrap(parts, undefined, buffer);
@@ -317,7 +322,7 @@ export class Archive {
   }
 
   async #get<T>(kind: Kind, key: string, signal: AbortSignal | undefined, decode: (content: Uint8Array) => T) {
-    // The length bounds the memory. An oversized object is cut off here, and then fails the check of its last block.
+    // Limit the read, to bound memory use. An oversized object is cut off, and then fails the check of its last block.
     const length = storedSize(MAX_CONTENT_BYTES[kind], this.#key !== null) + 1;
     const content = this.#envelope(key).unwrap(await this.#read(key, { offset: 0, length }, signal));
     try {

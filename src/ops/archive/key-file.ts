@@ -32,7 +32,8 @@ export async function createKeyFile(path: string): Promise<ArchiveKey> {
     await syncFolder(dirname(path));
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
-    if (code === 'EEXIST') throw new ScriptoriumError('NOT_EMPTY', `${path} exists, and an archive may need it`);
+    if (code === 'EEXIST')
+      throw new ScriptoriumError('NOT_EMPTY', `${path} exists; it was not overwritten, because an archive may need it`);
     throw new ScriptoriumError('BAD_OPTION', `cannot write the key: ${message}`, { cause });
   }
   return new ArchiveKey(text);

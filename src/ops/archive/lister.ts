@@ -1,6 +1,6 @@
 /**
- * Lists the objects of an archive and parses their names, without reading any content. A listed object may therefore
- * still be damaged. Names that this version does not know are skipped.
+ * Lists the objects of an archive and parses their names. No content is read, so a listed object may turn out to be
+ * damaged. Names that this version of scriptorium cannot parse are skipped.
  *
  * An archive may hold years of history, with one segment (an object with a piece of the log) for each second. So each
  * listing starts at the index that the caller needs, and fetches further names only as the caller consumes them.
@@ -29,9 +29,10 @@ import type { List, StoredObject } from './store/store.ts';
 /** The most segment names held in memory for one generation. Only a cluster without snapshots comes near this limit. */
 const MAX_SEGMENTS = 10_000_000;
 /**
- * How many segment names to list beyond the end of a generation. Segments sort by their last index, so a long segment
- * that starts inside the generation may be listed after short segments that start beyond it. A few extra names usually
- * cover the overlap between two leaders. If the generation seems to lack entries, many more names are searched.
+ * How many segment names to list beyond the end of a generation. After a change of leader, the segments of the old and
+ * the new leader can overlap. Segments sort by their last index, so a long segment that starts inside the generation
+ * may be listed after short segments that start beyond it. `usually` is normally enough to find the long segment. If
+ * the generation still seems to have a hole, `atHole` applies.
  */
 const NAMES_AHEAD = { usually: 16, atHole: 100_000 };
 
@@ -70,8 +71,8 @@ export class Lister {
   }
 
   /**
-   * Returns the content size in bytes, by id, of each data blob in `ids` that the archive has. After a full page of
-   * unwanted names, the listing restarts at the next wanted id.
+   * Returns the content size in bytes, by id, of each data blob in `ids` that the archive has. To skip long stretches
+   * of other data blobs, the listing restarts at the next id in `ids` after PAGE_NAMES names without a match.
    */
   async dataBlobsAmong(ids: readonly number[]): Promise<Map<number, number>> {
     const wanted = ids.toSorted((one, other) => one - other);
@@ -97,9 +98,9 @@ export class Lister {
   }
 
   /**
-   * Yields the snapshots up to `until`, or all snapshots, newest first. A store lists only in ascending order, so this
-   * follows the pointers, which are empty objects whose names sort newest first, and lists snapshots from each pointer
-   * on. A snapshot whose pointer is lost is still found, by the listing from the next older pointer.
+   * Yields the snapshots up to `until`, or all snapshots, newest first. A store lists names only in ascending order. So
+   * each snapshot has a pointer: an empty object whose name sorts newest first. For each pointer, this method lists the
+   * snapshots from that pointer up to the previous, newer pointer. That also finds a snapshot whose pointer is lost.
    */
   async *snapshotsUntil(until?: Until): AsyncGenerator<SnapshotName, void> {
     const pointers = this.#parsed(...beforePointersUntil(until), parsePointerKey);
@@ -117,8 +118,9 @@ export class Lister {
   }
 
   /**
-   * Returns the indexes of the pointers whose snapshot (for index 0, the segment with entry 1) is not listed. Each is a
-   * possible loss, which `Archive.checkStart` can confirm. `afterPage` is awaited after each page, to allow throttling.
+   * Returns the indexes of the pointers whose target is not listed. The target is the snapshot at that index or, for
+   * index 0, the segment with entry 1. Each such target may have been lost, which `Archive.checkStart` can confirm.
+   * `afterPage` is awaited after every PAGE_NAMES names, so that the caller can throttle the listing.
    */
   async strayPointers(afterPage?: () => Promise<void>): Promise<readonly number[]> {
     const strays = new Set<number>();
@@ -146,7 +148,7 @@ export class Lister {
     return false;
   }
 
-  /** Returns whether all the objects that hold a snapshot's blocks are listed. */
+  /** Returns whether all parts of a snapshot are listed. The parts are the objects that hold the snapshot's blocks. */
   async hasAllParts(name: SnapshotName): Promise<boolean> {
     const upload = uploadOf(name);
     let count = 0;
@@ -172,8 +174,10 @@ export class Lister {
    * Yields the generations from the snapshot `first`, which must have all its parts, to the end of the archive. If
    * `first` is null, starts at the beginning of the archive. Always yields at least one generation.
    *
-   * A snapshot up to `until` does not end a generation, so the first generation covers `until` even if snapshots are
-   * added meanwhile. A name that belongs to two generations is the same JavaScript object in both.
+   * Snapshots at or before `until` do not end a generation. So the first generation reaches `until`, even if such a
+   * snapshot is added during the listing.
+   *
+   * A segment or snapshot that belongs to two generations is represented by the same JavaScript object in both.
    */
   async *generations(first: SnapshotName | null, until: Until = { index: 0 }): AsyncGenerator<Generation, void> {
     const snapshotCursor = new Cursor(this.objects, FOLDERS.snapshots, first?.index ?? 0, parseSnapshotKey);
@@ -192,7 +196,8 @@ export class Lister {
         }
       };
       listed = listed.filter(({ lastIndex }) => lastIndex >= from);
-      // A snapshot is written after the log that it covers. Listing the log after the snapshot thus shows all that log.
+      // A snapshot is archived after the segments that it covers. So a listing made after `next` was seen includes all
+      // segments up to `next`.
       log.refresh();
       await listAhead(NAMES_AHEAD.usually);
       if ((coverAfter(listed, from).at(-1)?.lastIndex ?? from) < end) await listAhead(NAMES_AHEAD.atHole);
@@ -226,7 +231,7 @@ export class Lister {
 export const firstOf = async <T>(items: AsyncIterator<T, void>): Promise<T | undefined> =>
   (await items.next()).value ?? undefined;
 
-/** A listing of one folder that may be read over hours, and can pick up objects that were added meanwhile. */
+/** A listing of one folder. It may be read over hours, and can pick up objects that were added after it began. */
 class Cursor<Name> {
   readonly #open: () => AsyncIterator<StoredObject, void>;
   readonly #parse: (key: string) => Name | null;
@@ -240,7 +245,7 @@ class Cursor<Name> {
     this.#lastKey = before(folder, index);
   }
 
-  /** Makes the cursor ask the store again when the current listing ends, to find objects that were added until now. */
+  /** Makes the cursor ask the store again when the current listing ends, to find objects added since it began. */
   refresh(): void {
     this.#isStale = this.#objects !== null;
   }

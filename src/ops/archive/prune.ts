@@ -19,7 +19,7 @@ export interface PruneOptions {
 
 export interface Pruned {
   readonly deletedObjects: number;
-  /** An error message for each snapshot that could not replace older history, because it failed its check. */
+  /** An error message for each snapshot that failed its check, and so could not replace older history. */
   readonly damage: readonly string[];
 }
 
@@ -47,8 +47,9 @@ async function pruneBefore(archive: Archive, name: SnapshotName, nowMillis: numb
   const check = async (): Promise<void> => {
     for await (const _ of blocks());
     const listed = await lister.dataBlobsAmong(dataBlobs.live);
-    // A data blob's id is the index of the entry that opened it. Read the data blobs whose entries are still archived,
-    // because those entries may now be deleted. Also read any unlisted data blob, to get an error that names it.
+    // The entries that are about to be deleted may hold the only other copy of a data blob's bytes. So read each data
+    // blob whose entries are still archived. A data blob's id is the index of the entry that opened it, so these are
+    // the ids from `logStart` on. Also read any data blob that the listing lacks, to get an error that names it.
     const logStart = (await firstOf(lister.segments()))?.firstIndex ?? 0;
     for (const id of dataBlobs.live) if (id >= logStart || !listed.has(id)) await archive.getDataBlob(id, signal);
   };

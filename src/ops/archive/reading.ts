@@ -45,5 +45,5 @@ export const hasBundle = (code: MachineCode | null | undefined): code is Machine
 export async function checkedBundle(archive: Archive, hash: string, signal?: AbortSignal): Promise<StoredBundle> {
   const bundle = await archive.getBundle(hash, signal);
   if (decodeBundle(bundle, hash) !== null) return bundle;
-  throw new ScriptoriumError('CORRUPT', `the bundle ${hash} in the archive is damaged: it holds other code`);
+  throw new ScriptoriumError('CORRUPT', `the bundle ${hash} in the archive is damaged: it does not match its hash`);
 }

@@ -31,9 +31,9 @@ function answerOf(scribe: ScribeNode): Answer {
 /**
  * Waits until the peers have formed a cluster that this worker may lead, and returns the id of that cluster.
  *
- * `beside` is the scribe in the same node, or null if the worker runs alone. `whyNotBegin` can hold back a new cluster
- * by returning a reason; it is called only while the cluster has never had a leader. The result's `localHost` is this
- * machine's IP address on the connection to a peer, if a peer was queried.
+ * `beside` is the scribe in the same node, or null if the worker runs alone. `whyNotBegin` is called only while the
+ * cluster has never had a leader. As long as it returns a reason, the worker keeps waiting. The result's `localHost` is
+ * this machine's IP address on the connection to a peer, if a peer was queried.
  */
 export async function findCluster(
   peering: Peering,
@@ -66,9 +66,10 @@ export async function findCluster(
 }
 
 /**
- * Checks that the peers still belong to the cluster of `worker`. It raises an alarm for peers that do not. It returns
- * an error if a majority of all `count` peers belongs to one other cluster, as after all scribes were wiped and formed
- * a new one; otherwise it returns null. While the worker is ready and all peers are members, it sends no query.
+ * Checks that the peers still belong to the cluster of `worker`, and raises an alarm for peers that do not. `count` is
+ * the total number of peers. Returns an error if a majority of them belongs to one other cluster, and null otherwise.
+ * That happens, for example, after all scribes were wiped and have formed a new cluster. No peer is queried while the
+ * worker is ready and all peers are members.
  */
 export async function whyLeftBehind(peering: Peering, worker: WorkerNode, count: number): Promise<Error | null> {
   const { clusterId, configuration, links } = worker.status();
@@ -80,20 +81,21 @@ export async function whyLeftBehind(peering: Peering, worker: WorkerNode, count:
   const clusters = answers.map((answer) => (answer.kind === 'formatted' ? answer.clusterId : null));
   const absent = answers.filter((_, at) => clusters[at] !== clusterId);
   if (isReady && absent.length > 0)
-    worker.alarms.raise(ABSENT_PEER, `not all of its peers are members: ${absent.map(describe).join('; ')}`);
+    worker.alarms.raise(ABSENT_PEER, `some peers are not members of the cluster: ${absent.map(describe).join('; ')}`);
   else worker.alarms.clear(ABSENT_PEER);
   const majorityId = clusters.find((id) => 2 * clusters.filter((other) => other === id).length > count) ?? clusterId;
   if (majorityId === clusterId) return null;
-  const why = `this worker belongs to the cluster ${clusterId}, and most of its peers to ${majorityId}`;
-  return new ScriptoriumError('WRONG_CLUSTER', `${why}; start this worker again`);
+  const why = `this worker belongs to the cluster ${clusterId}, but most of its peers belong to ${majorityId}`;
+  return new ScriptoriumError('WRONG_CLUSTER', `${why}; restart this worker`);
 }
 
 /**
  * Raises an alarm if the cluster has more voters than this scribe has in its list of peers. An incomplete list is
- * dangerous: if all listed scribes lose their disks, they form a second cluster, because they never query the rest.
+ * dangerous: if all listed scribes lose their disks, they form a second cluster, because they never query the unlisted
+ * members.
  */
 export function reportUnlisted({ others, names }: Peering, { summary, metrics: { alarms } }: ScribeNode): void {
   const voters = summary.configuration.scribes.map(({ address }) => address);
   if (voters.length <= others.length + 1) alarms.clear(UNLISTED_MEMBER);
-  else alarms.raise(UNLISTED_MEMBER, `its ${names.peers} lack some of the members: ${voters.join(', ')}`);
+  else alarms.raise(UNLISTED_MEMBER, `the option ${names.peers} must list all members: ${voters.join(', ')}`);
 }

@@ -1,6 +1,6 @@
 /**
  * Keeps a cluster that has lost all its disks from silently starting again empty. After such a loss, the blank scribes
- * form a new cluster by themselves, and only the archive shows that there was an earlier one. An empty cluster would
+ * form a new cluster automatically, and only the archive shows that there was an earlier one. An empty cluster would
  * answer as if nothing had ever been written, and a later restore would have to discard its new writes.
  */
 import { isScriptoriumError } from '../../base/errors.ts';
@@ -10,9 +10,9 @@ import { clustersAt } from '../operator/archive/open.ts';
  * Returns the reason why a new, empty cluster must not start, or null if it may. It must not start if its archive at
  * `url` cannot be read, or holds the history of a cluster that is not in `confirmed`.
  *
- * The operator confirms earlier clusters by their ids rather than by a yes, so that a confirmation left in a
- * configuration file does not also cover the next loss. `restoring` and `confirming` are the command and the option
- * that the message recommends.
+ * To start empty anyway, the operator lists the ids of the earlier clusters. A simple yes/no option would be unsafe: if
+ * it were left in a configuration file, it would also apply to the next loss. `restoring` is the command and
+ * `confirming` is the option that the returned message recommends.
  */
 export async function whyNotEmptyStart(
   url: string,
@@ -25,11 +25,11 @@ export async function whyNotEmptyStart(
     const unconfirmed = found.filter((clusterId) => !confirmed.includes(clusterId));
     if (unconfirmed.length === 0) return null;
     return (
-      `this cluster is new and empty, but ${url} has the history of ${unconfirmed.join(', ')}: restore it with ` +
-      `\`${restoring}\`, or confirm a new beginning with ${confirming} ${found.join()}`
+      `this cluster is new and empty, but ${url} has the history of ${unconfirmed.join(', ')}; restore it with ` +
+      `\`${restoring}\`, or confirm the empty start with ${confirming} ${found.join()}`
     );
   } catch (error) {
     if (!isScriptoriumError(error) || error.code !== 'STORE_FAILED') throw error;
-    return `this cluster is new and empty, and its archive does not tell whether there was one before: ${error.message}`;
+    return `this cluster is new and empty, and its archive cannot be checked for an earlier cluster: ${error.message}`;
   }
 }

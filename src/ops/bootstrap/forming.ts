@@ -1,23 +1,24 @@
 /**
  * The bootstrap: how scribes with blank directories become one cluster, given only a list of peers and a shared secret.
- * The danger is that scribes which have lost their disks form a second cluster beside one that still exists. So a
+ * The danger is that scribes which have lost their disks form a second cluster while the first one still exists. So a
  * cluster is formed only if all peers are blank at the same time.
  *
  * A blank scribe first picks its storage uuid, and then queries all peers repeatedly:
  * 1. When all peers report that they are blank, the scribe promises to join the cluster of exactly these uuids.
  * 2. When all peers report that same promise, the scribe formats its directory as a first member of that cluster.
  *
- * One round would not be enough, because the answers are given at different times. Two rounds show that there was a
- * moment at which all directories were blank. If some peer is already formatted, the scribe joins that peer's cluster.
+ * Step 1 alone would not be enough, because the peers answer at different times. The two steps together show that all
+ * directories were blank at one moment. If some peer is already formatted, the scribe joins that peer's cluster.
  * See docs/decisions/0068-forming-by-peers-and-a-secret.md.
  *
  * This file only decides the next step, and does no I/O. src/embed/by-peers.ts drives the other files of the folder:
  * - volume.ts carries out the steps on a scribe's directory.
- * - peers.ts, peering.ts, peer-query.ts and peer-waiter.ts name the peers, query them and wait for them.
+ * - peers.ts, peering.ts, peer-query.ts and peer-waiter.ts assign names to the peers, query them and wait for them.
  * - ownership.ts checks that a formatted directory is not a copy of another scribe's.
- * - joining.ts gets a vote for a scribe that was blank in an existing cluster.
+ * - joining.ts makes a blank scribe a voter of an existing cluster.
  * - discovery.ts and reach-cluster.ts let workers and operators find the cluster.
- * - earlier-clusters.ts and no-secret.ts handle an archive of an earlier cluster, and a single node without a secret.
+ * - earlier-clusters.ts handles an archive that an earlier cluster has left behind.
+ * - no-secret.ts handles a single node that runs without a secret.
  */
 import { createHash } from 'node:crypto';
 import type { ScribeMember } from '../../core/types.ts';
@@ -25,14 +26,15 @@ import type { ClusterFile } from '../operator/files/cluster-file.ts';
 
 export type Peer = Pick<ScribeMember, 'scribeId' | 'address'>;
 
-/** The state of a scribe whose directory is not formatted yet. It is made durable before any peer is shown it. */
+/** The state of a scribe whose directory is not formatted yet. The scribe makes it durable before telling any peer. */
 export interface Blank {
   readonly storageUuid: string;
   /** When the scribe picked its uuid, in milliseconds since 1970. */
   readonly sinceMillis: number;
   /**
-   * The clusters that this scribe has promised to join, the newest last. Older promises are kept, because another
-   * scribe may have formatted for such a cluster just before a peer was wiped.
+   * The clusters that this scribe has promised to join, the newest last. A scribe makes a new promise when a peer is
+   * wiped and picks a new uuid. Older promises are kept, because another scribe may already have formatted its
+   * directory for the older cluster, and this scribe must then do the same.
    */
   readonly bootstrapPromises: readonly ClusterFile[];
 }
@@ -61,8 +63,8 @@ export type Step =
   /** Format the directory as a first member of this cluster, under the uuid that the scribe has picked. */
   | { readonly kind: 'found'; readonly cluster: ClusterFile }
   /**
-   * Format the directory as a non-voter of an existing cluster. It gets a new uuid, because a blank disk must never
-   * vote in the name of an earlier disk (R26).
+   * Format the directory as a non-voter of an existing cluster. The scribe takes a new uuid, because a blank disk must
+   * never vote under the identity of an earlier disk (R26).
    */
   | { readonly kind: 'join'; readonly clusterId: string };
 
@@ -96,11 +98,11 @@ export function nextStep({ bootstrapPromises }: Blank, answers: readonly Answer[
     .map(({ scribeId }) => scribeId);
   if (undecided.length === 0) return { kind: 'found', cluster };
   return wait(
-    `${undecided.join(', ')} must still agree to form the cluster; if this lasts, compare their lists of peers`,
+    `${undecided.join(', ')} must still agree to form the cluster; if this persists, check that all nodes have the same list of peers`,
   );
 }
 
-/** Returns the id of the cluster that the formatted peers belong to, or a `Wait` if there are none or they differ. */
+/** Returns the cluster id of the formatted peers. Returns a `Wait` if no peer is formatted, or if their ids differ. */
 export function clusterAmong(answers: readonly Answer[]): string | Wait {
   const formatted = answers.filter((answer) => answer.kind === 'formatted');
   const [first] = formatted;
@@ -108,7 +110,7 @@ export function clusterAmong(answers: readonly Answer[]): string | Wait {
   if (formatted.every(({ clusterId }) => clusterId === first.clusterId)) return first.clusterId;
   const whose = formatted.map(({ scribeId, clusterId }) => `${scribeId}: ${clusterId}`).join(', ');
   return wait(
-    `the peers belong to different clusters (${whose}); stop those that have the wrong directory, and start them with an empty one`,
+    `the peers belong to different clusters (${whose}); stop the peers that use the wrong directory, and restart them with an empty directory`,
   );
 }
 
@@ -121,7 +123,7 @@ export function whyNotFirstLeader(answers: readonly Answer[]): string | null {
   const late = answers.filter(({ kind }) => kind !== 'formatted');
   return late.length === 0
     ? null
-    : `the new cluster starts once all scribes are in it: ${late.map(describe).join('; ')}`;
+    : `the new cluster starts once all scribes have joined it: ${late.map(describe).join('; ')}`;
 }
 
 export const describe = (answer: Answer): string =>

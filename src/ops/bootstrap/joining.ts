@@ -1,5 +1,5 @@
 /**
- * Gets a vote for a scribe that has started with a blank directory in an existing cluster. A scribe is identified by
+ * Makes a scribe a voter after it has started with a blank directory in an existing cluster. A scribe is identified by
  * its disk, so a blank disk has no vote until the configuration names it (R26). The scribe therefore asks the leader
  * for a membership change: to replace the member whose disk was lost, or to be added as a new member.
  */
@@ -24,8 +24,9 @@ const DEADLINE_MILLIS = 3000;
  */
 export function changeFor(own: ScribeMember, isEmpty: boolean, configuration: Configuration): MembershipChange | null {
   if (isMember(configuration, own.storageUuid)) return null;
-  // Look for this scribe's predecessor among the current voters (`former`) and in the goal of a running change
-  // (`joining`). Match by address too, because a scribe that has moved keeps the id derived from its first address.
+  // Look for a member with this scribe's id, which is an earlier disk of this scribe. `former` is the match among the
+  // current voters, and `joining` the match in the target of a running membership change. Match by address too,
+  // because a scribe that has moved keeps the id that was derived from its first address.
   const [former, joining] = [configuration, configuration.target].map(
     (set) =>
       set?.scribes.find(({ scribeId }) => scribeId === own.scribeId) ??
@@ -48,7 +49,7 @@ export async function join(status: () => ScribeStatus, contacts: Contacts, waite
       waiter.signal.throwIfAborted();
       const isLeaderless = isScriptoriumError(error) && error.code === 'NO_LEADER';
       return (
-        (isLeaderless ? await whyLost(contacts) : null) ?? `the scribe is no member yet: ${(error as Error).message}`
+        (isLeaderless ? await whyLost(contacts) : null) ?? `the scribe is not a member yet: ${(error as Error).message}`
       );
     });
     if (wantsToJoin(status())) await waiter.pause(why);
@@ -63,25 +64,25 @@ async function askToJoin(
 ): Promise<string> {
   const leader = await findLeader(contacts, 0);
   const { configuration } = leader.status;
-  // A scribe's id is derived from its first address. So a new scribe at an address from which a peer has moved away
-  // gets that peer's id. It must not replace that peer.
+  // A scribe's id is derived from its first address. If a peer has moved away from an address, a new scribe at that
+  // address gets the same id as the peer. The new scribe must not replace the peer, which is still in use.
   const moved = configuration.scribes.find((member) => member.scribeId === scribeId && member.address !== address);
   if (moved !== undefined && moved.storageUuid !== storageUuid && contacts.scribes.includes(moved.address))
     return `this scribe's id ${scribeId} belongs to the peer at ${moved.address}; give this scribe another address and an empty directory`;
   const change = changeFor({ scribeId, storageUuid, address }, tail.index === 0, configuration);
   if (change === null)
     return isMember(configuration, storageUuid)
-      ? 'the scribe copies the log'
-      : 'the scribe was removed; on a blank volume it joins again';
+      ? 'the scribe is copying the log'
+      : 'the scribe was removed from the cluster; to join again, restart it with an empty directory';
   const { clusterId, security } = contacts;
   await using client = await Client.connect({ workers: [leader.address], clusterId, tls: security });
   await client.changeMembers(change, { deadlineMillis: DEADLINE_MILLIS, signal });
-  return 'the leader changes the members';
+  return 'the leader is changing the membership';
 }
 
 /**
- * Returns a message for the operator if so many voters have lost their disks that the rest is no quorum, so that
- * waiting will not help. Otherwise returns null.
+ * Returns a message for the operator if so many voters have lost their disks that the others cannot form a quorum.
+ * Waiting will not help in that case. Otherwise returns null.
  */
 async function whyLost(contacts: Contacts): Promise<string | null> {
   const met = scribesAmong(await askEach(contacts.scribes, contacts));
@@ -96,7 +97,8 @@ async function whyLost(contacts: Contacts): Promise<string | null> {
   const remains = (uuid: string): boolean => !lost.some(({ storageUuid }) => storageUuid === uuid);
   if (isVoteQuorum(configuration, remains) && isCommitQuorum(configuration, remains)) return null;
   return (
-    `the volumes of ${lost.map(({ scribeId }) => scribeId).join(', ')} are lost, and the others are no quorum. Nothing is ` +
-    'formed anew, because writes would be lost: bring a volume back, or see docs/operating/lost-quorum.md'
+    `the disks of ${lost.map(({ scribeId }) => scribeId).join(', ')} are lost, and the other scribes cannot form a ` +
+    'quorum. No new cluster is formed, because that would lose writes. Bring a lost disk back, or see ' +
+    'docs/operating/lost-quorum.md'
   );
 }

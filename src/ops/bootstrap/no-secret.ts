@@ -3,7 +3,7 @@
  * the state machine is stored unsigned. With a secret, workers run only signed code. So the first start with a secret
  * must sign the stored code.
  *
- * Two empty marker files in the scribe's directory record its past: `no-secret` says that the stored code may still
+ * Two empty marker files in the scribe's directory record the history: `no-secret` says that the stored code may still
  * need signing, and `has-secret` says that the node has been started with a secret.
  */
 import { existsSync } from 'node:fs';
@@ -41,12 +41,13 @@ export async function runWithoutSecret(
   { directory, own }: LocalVolume,
   { clusterId, scribeId, storageUuid }: Formatted,
 ): Promise<void> {
-  // Refuse if the secret is missing by accident, such as through an unset environment variable. Every user of this
-  // machine could otherwise store code in the node, and the next start with the secret would sign that code.
+  // If the node has had a secret before, the secret is probably missing by accident, such as through an unset
+  // environment variable. Refuse to start. Otherwise any user of this machine could store code in the node, and the
+  // next start with the secret would sign that code.
   if (existsSync(secretMarkIn(directory)))
     throw new ScriptoriumError(
       'BAD_OPTION',
-      `${names.secret}: it is missing, and this node has had one; to do without, remove ${secretMarkIn(directory)}`,
+      `${names.secret} is missing, but this node has had one; to run without it, delete ${secretMarkIn(directory)}`,
     );
   const scribes = [{ scribeId, storageUuid, address: own.address }];
   try {
@@ -66,8 +67,8 @@ export async function runWithoutSecret(
 
 /**
  * Prepares a start with a secret. If the node has run without a secret before, this signs the bundles that it has
- * stored. Otherwise the worker could not run that code, and so could not upgrade from it to new code. The bundles in a
- * directory without the marker `no-secret`, such as one restored from an archive, are not signed.
+ * stored. The worker refuses unsigned code, and it must run the stored code even to upgrade to new code. Nothing is
+ * signed in a directory without the marker `no-secret`, such as a directory that was restored from an archive.
  */
 export async function takeFirstSecret(
   peering: Peering,
@@ -77,8 +78,8 @@ export async function takeFirstSecret(
   const mark = markIn(directory);
   if (!existsSync(secretMarkIn(directory))) await replaceFile(secretMarkIn(directory), '').catch(unlessFull);
   if (!existsSync(mark)) return;
-  // With other members, the bundles may have come from other scribes, and must not be signed. Remove the marker, so
-  // that they are not signed later either, if this node becomes the only member again.
+  // If the cluster has other members, the bundles may have come from other scribes, and must not be signed. Remove the
+  // marker, so that they also stay unsigned if this node later becomes the only member again.
   if (formatted.members.length !== 1) return await removeFile(mark);
   const { credentials } = await peering.securityOf({
     clusterId: formatted.clusterId,

@@ -19,8 +19,8 @@ export async function checkOwnership(peering: Peering, localVolume: LocalVolume,
   const isAlone = listed !== undefined && members.length === 1;
   const hasMoved = scribeId !== own.scribeId && listed?.address !== own.address;
   if (members.length > 1 && others.length === 0 && (listed?.address !== own.address || secret === null)) {
-    const why = `${directory} is scribe ${scribeId} of a cluster with further members`;
-    const remedy = `give ${names.address}, ${names.peers} and ${names.secret} as before`;
+    const why = `${directory} belongs to scribe ${scribeId} of a cluster that has other members`;
+    const remedy = `start it with the same ${names.address}, ${names.peers} and ${names.secret} as before`;
     throw new ScriptoriumError('BAD_OPTION', `${names.peers}: ${why}; ${remedy}`);
   }
   if (hasMoved) {
@@ -29,17 +29,20 @@ export async function checkOwnership(peering: Peering, localVolume: LocalVolume,
     if (secret !== null) await ruleOutCopies(peering, localVolume, formatted, listed);
   }
   if (!isAlone) return;
-  // This directory says that it is the only member, so nothing can be committed without it. If a peer has committed
-  // more, this directory is an old copy, taken before the cluster got further members.
+  // According to this directory, its scribe is the only member, so nothing can have been committed without it. If a
+  // peer has committed more entries, this directory must be an old copy, made before other members were added.
   const scribes = await peering.statusesOf(await peering.ask(), clusterId);
   if (scribes.some(({ commitIndex }) => commitIndex > lastIndex))
-    throw notOwn(peering, localVolume, 'is a copy from before the cluster has grown');
+    throw notOwn(peering, localVolume, 'is an old copy, made before other members were added');
 }
 
 /**
- * For a scribe with a new address: waits until every peer has shown that it is not the same scribe, and rejects with
- * WRONG_IDENTITY if one is. The scribe starts answering queries before it queries the peers. So if two copies start at
- * once, at least one of them detects the other. `former` is the scribe with its old address.
+ * Checks that a scribe with a new address is not a copy of a running scribe. Waits until every peer has shown that it
+ * is a different scribe, and rejects with WRONG_IDENTITY if a peer is the same scribe. `former` is this scribe with its
+ * old address.
+ *
+ * The scribe starts answering queries before it queries the peers. So if two copies start at the same time, at least
+ * one of them detects the other.
  */
 async function ruleOutCopies(
   peering: Peering,
@@ -58,7 +61,7 @@ async function ruleOutCopies(
   try {
     for (let silent = await check(peering.others); silent !== ''; silent = await check(peering.others))
       await peering.waiter.pause(
-        `scribe ${scribeId} has a new address, and each peer must show that it is no copy of it: ${silent}`,
+        `scribe ${scribeId} has a new address, so every peer must answer to rule out a second copy of it: ${silent}`,
       );
   } finally {
     await port.close();

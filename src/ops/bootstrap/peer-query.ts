@@ -29,10 +29,10 @@ const ANSWER_MILLIS = 2000;
 const MAX_ANSWER_BYTES = 4096;
 const MAX_CONNECTIONS = 128;
 
-/** A peer's answer. `localHost` is this machine's IP address on the connection, and is absent for a silent peer. */
+/** A peer's answer. `localHost` is this machine's IP address on the connection. It is absent if no answer came. */
 export type ReceivedAnswer = Answer & { readonly localHost?: string | undefined };
 
-/** Opens a port that answers each query with the current result of `answer`. It is used until the scribe starts. */
+/** Opens a port that answers each query with the current result of `answer`. A blank scribe uses it until formatted. */
 export const answerPeers = (
   at: Pick<PortOptions, 'host' | 'port' | 'security' | 'log' | 'refused'> & { readonly share?: PortShare | undefined },
   answer: () => Answer,
@@ -67,7 +67,7 @@ export function ask(peer: Peer, { credentials }: Security, signal?: AbortSignal)
       socket.destroy();
     };
     const silent = (why: string): void => settle({ ...peer, kind: 'silent', why });
-    const giveUp = (): void => silent('not in time');
+    const giveUp = (): void => silent('it did not answer in time');
     const cancel = setStallAwareTimeout(systemClock, ANSWER_MILLIS, giveUp);
     signal?.addEventListener('abort', giveUp);
     socket.on('error', (error) => silent(explainTls(error).replace('of an unknown authority', 'not of this secret')));

@@ -13,7 +13,10 @@ export class PeerWaiter {
   readonly signal: AbortSignal;
   /** Call this when the startup begins to depend on other servers. It resolves `begun`. */
   begin: () => void = () => {};
-  /** Resolves at the first call of `begin` or `pause`. The caller that starts the node then stops waiting for it. */
+  /**
+   * Resolves at the first call of `begin` or `pause`. The function that starts the node then returns, and the rest of
+   * the startup continues in the background.
+   */
   readonly begun = new Promise<void>((resolve) => {
     this.begin = resolve;
   });
@@ -38,8 +41,8 @@ export class PeerWaiter {
   }
 
   /**
-   * Sleeps before the next poll. `why` says what the caller is waiting for; the sleeps grow longer while it stays the
-   * same. Rejects with the reason of `signal` as soon as the signal is aborted.
+   * Sleeps before the next poll. `why` says what the caller is waiting for. The sleeps grow longer while `why` stays
+   * the same. Rejects with the reason of `signal` as soon as the signal is aborted.
    */
   async pause(why: string): Promise<void> {
     this.signal.throwIfAborted();

@@ -44,7 +44,7 @@ export class Peering {
     return (await this.secret?.securityOf(name, hosts, log)) ?? LOOPBACK_ONLY;
   }
 
-  /** Returns the TLS settings with which this server queries the servers of a cluster. They are cached. */
+  /** Returns the TLS settings with which this server queries the servers of a cluster. The settings are cached. */
   callerIn(clusterId: string): Promise<Security> {
     const caller = this.#callers.get(clusterId) ?? this.securityOf({ clusterId, role: 'client', id: 'peer' });
     this.#callers.set(clusterId, caller);

@@ -27,21 +27,23 @@ function shortId(address: string): string {
 }
 
 /**
- * Returns a peer with a scribe id for each address. A host name gives its first label: `s-0.s:7101` is scribe `s-0`. An
- * IP address gives the host and the port: `10.0.0.1:7101` is scribe `10.0.0.1-7101`. Host names with the same first
- * label also use the host and the port. If the list is invalid, throws BAD_OPTION with a message that names `option`.
+ * Returns a peer with a scribe id for each address. For a host name, the id is the name's first label: `s-0.s:7101` is
+ * scribe `s-0`. For an IP address, the id is the host and the port: `10.0.0.1:7101` is scribe `10.0.0.1-7101`. The
+ * second form is also used if several host names have the same first label. If the list is invalid, throws BAD_OPTION
+ * with a message that names `option`.
  */
 export function peersAt(addresses: readonly string[], option = 'peers'): readonly Peer[] {
   const bad = (why: string): ScriptoriumError => new ScriptoriumError('BAD_OPTION', `${option}: ${why}`);
   const place = (address: string): string => address.replace(/^localhost:/, '127.0.0.1:');
-  if (addresses.length > MAX_SCRIBES) throw bad(`a cluster has at most ${MAX_SCRIBES} scribes`);
+  if (addresses.length > MAX_SCRIBES) throw bad(`a cluster can have at most ${MAX_SCRIBES} scribes`);
   return addresses.map((address, at) => {
     checkReachable(address, option);
     const others = addresses.toSpliced(at, 1);
     const same = others.find((other) => place(other) === place(address));
-    if (same !== undefined) throw bad(`${address} and ${same} are one address; name it once, and alike everywhere`);
+    if (same !== undefined)
+      throw bad(`${address} and ${same} are the same address; list it once, and spell it the same way on every server`);
     const scribeId = others.some((other) => shortId(other) === shortId(address)) ? longId(address) : shortId(address);
-    if (!ID_PATTERN.test(scribeId)) throw bad(`the id ${scribeId} does not match ${ID_PATTERN.source}`);
+    if (!ID_PATTERN.test(scribeId)) throw bad(`the scribe id ${scribeId} must match ${ID_PATTERN.source}`);
     return { scribeId, address };
   });
 }
@@ -50,7 +52,7 @@ export function peersAt(addresses: readonly string[], option = 'peers'): readonl
 export function checkReachable(address: string, option: string): void {
   const { host, port } = splitAddress(address);
   if (!isAnyHost(host) && port >= 1 && port <= 65_535 && address.endsWith(`:${port}`)) return;
-  const why = `nobody can call ${address}; give the name or address of a host, and a port from 1 to 65535`;
+  const why = `other servers cannot connect to ${address}; give a specific host, and a port from 1 to 65535`;
   throw new ScriptoriumError('BAD_OPTION', `${option}: ${why}`);
 }
 

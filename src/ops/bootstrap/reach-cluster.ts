@@ -28,7 +28,7 @@ export async function askForCluster(peers: readonly string[], secretFile: string
   if (typeof clusterId !== 'string') throw new ScriptoriumError('UNREACHABLE', clusterId.why);
   const access: Access = { clusterId, security: await securityIn(clusterId) };
   const { scribes = [] } = (await newestConfiguration(peers, access)) ?? {};
-  if (scribes.length === 0) throw new ScriptoriumError('UNREACHABLE', 'no scribe that answers knows the members');
+  if (scribes.length === 0) throw new ScriptoriumError('UNREACHABLE', 'no reachable scribe has the member list');
   const file: ClusterFile = { schema: 1, clusterId, createdMillis: systemClock.wallMillis(), scribes, contacts: peers };
   return { secret, file, access };
 }

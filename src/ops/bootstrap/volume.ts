@@ -31,8 +31,8 @@ import type { Peering } from './peering.ts';
 
 const SCHEMA = 1;
 /**
- * How long a blank scribe listens for calls from an existing cluster. The servers of a cluster try to reconnect to a
- * missing member at least once a second.
+ * How long a blank scribe without peers listens for connections from an existing cluster, before it forms a new one.
+ * The servers of a cluster try to reconnect to a missing member at least once a second.
  */
 const QUIET_MILLIS = 1500;
 
@@ -59,12 +59,12 @@ export interface Formatted extends JournalIdentity {
 export const notOwn = ({ names }: Peering, { directory }: LocalVolume, why: string): ScriptoriumError =>
   new ScriptoriumError(
     'WRONG_IDENTITY',
-    `${names.directory}: ${directory} ${why}; give this node its own directory, or an empty one, which the others fill`,
+    `${names.directory}: ${directory} ${why}; give this node its own directory, or an empty one, which the other nodes will fill`,
   );
 
 /**
- * Returns the path of the bootstrap's state. It is in `tls`, because a journal is only formatted in an empty directory,
- * and that folder is allowed as an exception.
+ * Returns the path of the file with the bootstrap's state. The file is in the folder `tls`, because a directory must be
+ * empty to be formatted as a journal, and `tls` is exempt from that rule.
  */
 const recordIn = (directory: string): string => join(directory, 'tls', 'forming.json');
 
@@ -97,9 +97,9 @@ export async function readVolume({ directory, allowBuffered }: Volume): Promise<
  * Runs the bootstrap until the directory is formatted, either for a new cluster or for the cluster of a peer.
  * `security` must have a certificate for `NO_CLUSTER`.
  *
- * `mayBeMissed` is true if no peers were given. That may be a mistake, and this scribe may be a wiped member of an
- * existing cluster. So the scribe first listens for a while, and forms no cluster as long as servers of another cluster
- * connect to its address.
+ * `mayBeMissed` is true if no peers were given, so the scribe would form a cluster alone. But the peers may have been
+ * left out by mistake, and this scribe may be a member of an existing cluster whose disk was wiped. So the scribe first
+ * listens for a while, and forms no cluster as long as servers of an existing cluster connect to its address.
  */
 export async function form(
   peering: Peering,
@@ -110,10 +110,10 @@ export async function form(
   const { waiter, log, names } = peering;
   const { directory, allowBuffered, own } = localVolume;
   let blank = await store(localVolume, await recall(peering, localVolume));
-  let call = { at: systemClock.now(), why: 'the scribe has no peers, and listens whether a cluster misses it' };
+  let call = { at: systemClock.now(), why: 'the scribe has no peers, and waits in case an existing cluster calls it' };
   const refused = (_remote: string, error: Error): void => {
     const caller = foreignClusterIn(error);
-    const why = `servers of the cluster ${caller} call this address, so no new one is formed: give ${names.peers}, or stop them`;
+    const why = `servers of the cluster ${caller} are connecting to this address, so no new cluster is formed: give ${names.peers}, or stop those servers`;
     if (caller !== null) call = { at: systemClock.now(), why };
   };
   const port = await answerPeers({ ...localVolume.listen, security, refused }, () => answerOf(own, blank));
@@ -140,8 +140,8 @@ export async function form(
 
 /**
  * Returns the bootstrap state that an earlier start has stored, or a new state with a new uuid. A state that was stored
- * under another address is never used: the promises in it could make this scribe format under the uuid of the disk that
- * it has lost.
+ * for another address is never used. It was written by a different scribe, and the promises in it could make this
+ * scribe format itself under the uuid of a disk that it has lost (R26).
  */
 async function recall(peering: Peering, localVolume: LocalVolume): Promise<Blank> {
   const path = recordIn(localVolume.directory);
@@ -161,7 +161,7 @@ async function readRecord(path: string): Promise<Blank & { readonly address: unk
       throw new Error('it is malformed');
     return { address, storageUuid, sinceMillis, bootstrapPromises: pledges };
   } catch (cause) {
-    const message = `cannot use ${path}: ${(cause as Error).message}; remove it, and this scribe starts as a new one`;
+    const message = `cannot use ${path}: ${(cause as Error).message}; remove the file to start as a new scribe`;
     throw new ScriptoriumError('CORRUPT', message, { cause });
   }
 }

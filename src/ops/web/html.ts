@@ -1,5 +1,6 @@
 /**
- * Helpers for HTML pages that are self-contained and work offline: they inline the style and scripts, and escape text.
+ * Helpers for the HTML pages of the dashboard and of reports. They inline styles and scripts, so that a page works
+ * offline, and they escape text.
  */
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -12,7 +13,7 @@ export const inlineStyle = (): string => read('uplot/dist/uPlot.min.css') + read
 /**
  * Returns the text for a page's `<script type="module">`: the chart library uPlot, followed by the named module of
  * browser/. This is a minimal bundler, which replaces each `import` line with the text of the imported file. All code
- * thus shares one scope. So the imported files may themselves import only types, and no import may use `as`.
+ * thus shares one scope. So the imported files may themselves import only types, and no import may rename with `as`.
  */
 export function inlineScript(name: 'dashboard' | 'report'): string {
   const imports = /^import .* from ['"]\.\/(.+)['"];$/gm;

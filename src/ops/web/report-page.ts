@@ -29,7 +29,7 @@ export interface Table {
    * all values are below 1.
    */
   readonly bars?: readonly number[];
-  /** How to show each row: `chosen` highlights the row with the result, `faint` dims a row that is for comparison. */
+  /** How to show each row: `chosen` highlights the row with the result, and `faint` dims a row shown for comparison. */
   readonly emphasis?: readonly ('chosen' | 'faint' | 'plain')[];
   /** Set this if the table may be placed beside another table or chart, instead of taking the full width. */
   readonly isHalf?: boolean;
@@ -62,7 +62,7 @@ export function phraseTile(label: string, phrase: string, more = ''): Tile {
   return { label, value: value.charAt(0).toUpperCase() + value.slice(1), note, isWide: true };
 }
 
-/** Returns an x axis for one value per second, starting at the second `from`. Each value is drawn mid-second. */
+/** Returns an x axis for one value per second, starting at `from` seconds. Points lie at the middle of each second. */
 export const timeAxis = (seconds: number, from = 0): Chart['x'] => ({
   label: 'minutes and seconds since the beginning',
   scale: 'time',
@@ -84,7 +84,7 @@ const tileOf = ({ label, value, note, health, isWide }: Tile): string =>
 
 const tileRow = (tiles: readonly Tile[]): string => `<div class="tiles">${tiles.map(tileOf).join('\n')}</div>`;
 
-/** A column with a longer text than this may wrap. */
+/** The cells of a column may wrap if any of them has more characters than this. */
 const PROSE_LENGTH = 32;
 
 function tableOf({ title, note, head, rows, shades, bars, emphasis, isHalf }: Table): string {
@@ -112,8 +112,8 @@ ${body.join('\n')}</table></div>${note === undefined ? '' : `<p class="note">${t
 }
 
 /**
- * Returns the element into which the browser draws a chart. The title names the unit, except for times, whose unit is
- * on the axis.
+ * Returns the element into which the browser draws a chart. The unit is appended to the title, except for durations,
+ * whose unit appears on the axis.
  */
 const chartOf = ({ title, unit, note, isWide }: Chart): string =>
   `<figure${isWide === true ? ' class="wide"' : ''}><h2>${escaped(unit === 'µs' ? title : `${title}, ${unit}`)}</h2><div class="plot"></div><figcaption class="note">${textOf(note)}</figcaption></figure>`;

@@ -1,14 +1,15 @@
 /**
  * Reads and writes the blobs on one disk. A blob is a sequence of 4 KiB blocks, each with a checksum: a data blob, a
- * snapshot or a bundle of code. This is the main file of the folder. A running scribe (src/node/scribe/blobs) and the
- * offline tools use it, and they decide which blobs to keep. Every block that is read is checked against its checksum.
+ * snapshot or a bundle of code. This is the main file of the folder. It is used by a running scribe
+ * (src/node/scribe/blobs) and by the offline tools, and those callers decide which blobs to keep. Every block that is
+ * read is checked against its checksum.
  *
  * The blocks of a blob lie in one or both of two places:
  * - In the blob's own file, which holds the blocks, then their checksums, then a trailer. The checksums are salted with
  *   the blob's id, the block's position and the cluster's id, so that a block in the wrong place fails its check.
  * - In the journal's segments, if the bytes arrived in the log as out-of-line values (kept-segments.ts). Each value
- *   forms a "run" of consecutive blocks. Runs continue the blob where its own file, if any, ends. Such a copy grows
- *   with the log, and has gaps if this scribe has skipped a part of the log.
+ *   forms a "run" of consecutive blocks. If the blob also has its own file, the runs hold the blocks after that file's
+ *   end. A copy with runs grows with the log, and has gaps if this scribe has skipped a part of the log.
  *
  * object-store.ts adds the metadata of snapshots and bundles. folder.ts manages the folder and its small files,
  * new-file.ts writes a file atomically, and open-files.ts caches the files that are open for reading.
@@ -52,7 +53,7 @@ import { type OpenFile, OpenFiles } from './open-files.ts';
 const CATALOG_FILE = 'CATALOG';
 /** Checksums are read from the disk, and cached, for this many blocks at a time. */
 const TABLE_BLOCKS = 1024;
-/** The error codes of a read that mean that the copy is damaged, and should be replaced by a new copy. */
+/** If a read fails with one of these codes, the copy counts as damaged, and should be replaced by a new copy. */
 const DAMAGE = ['CORRUPT', 'ENOENT', 'EIO', 'EBADMSG', 'EACCES'];
 
 export const blobFileName = (id: BlobId): string => `${String(id).padStart(16, '0')}.blob`;
@@ -94,9 +95,9 @@ class Copy {
 export type Finish = (id: BlobId) => Promise<void>;
 
 /**
- * The parts of blob storage of which a disk must have exactly one. That matters most for `KeptSegments`, which deletes
- * every kept segment in which it knows of no data blob: a second instance would delete the data of the first. The
- * constructor does no I/O.
+ * The objects that must exist only once for each disk. That matters most for `KeptSegments`, which deletes every kept
+ * segment for which it has no data blob registered. A second instance would therefore delete the data blobs that only
+ * the first instance knows. The constructor does no I/O.
  */
 export class BlobDisk {
   readonly folder: BlobFolder;
@@ -162,8 +163,10 @@ export class BlobFiles {
 
   /**
    * Registers a run that was found in the log. If the journal is open for writing, the caller must first have called
-   * `kept.hold` for the run's segment. If the same run is already known at another place, the new place wins, because a
-   * repair may have moved the batch since the old place was saved.
+   * `kept.hold` for the run's segment, so that the journal does not reuse the segment.
+   *
+   * If the same run is already registered at another place on the disk, the new place replaces the old one. This can
+   * happen because repairing a damaged batch moves the batch.
    */
   addRun(run: Run): void {
     const copy = this.#copies.get(run.dataBlob);
@@ -180,9 +183,9 @@ export class BlobFiles {
   }
 
   /**
-   * Writes a blob whose id is known only after its last piece. `written` is called then, and must call `finish` with
-   * the id, or the file is deleted. If `usesReserve` is true, the file takes over the space that is reserved for
-   * snapshots.
+   * Writes a blob whose id is known only after its last piece. After that piece, it calls `written`, which must call
+   * `finish` with the id. If `written` does not call `finish`, the file is deleted. If `usesReserve` is true, the file
+   * takes over the disk space that is reserved for snapshots.
    */
   async write(
     pieces: Pieces,
@@ -200,7 +203,7 @@ export class BlobFiles {
     const blocks = sums.length / SUM_BYTES;
     const replace: Finish = async (id) => {
       await this.#renaming.get(id);
-      // A slow writer must not replace an undamaged file by a shorter one.
+      // If a longer, undamaged file of this blob was stored while this one was being written, keep the longer file.
       if (blocks < (this.#copies.get(id)?.isDamaged === false ? this.#copies.get(id)!.ownBlocks : 0)) return;
       await file.finish(this.#pathOf(id));
       const runs = this.#copies.get(id)?.runs ?? [];
@@ -258,8 +261,8 @@ export class BlobFiles {
   }
 
   /**
-   * Checks a copy by reading all of it. After each piece it awaits `read`, which can limit the rate. If `totals` is
-   * given, the size and the hash of the content must match it. Rejects like the method `read`.
+   * Checks a copy by reading all of it. After each piece it awaits the callback `read`, which can limit the rate. If
+   * `totals` is given, the content must have the size and the hash in `totals`. Rejects like the method `read`.
    */
   async verify(id: BlobId, read: (bytes: number) => unknown = () => {}, totals?: Totals): Promise<void> {
     const path = this.#pathOf(id);
@@ -277,7 +280,8 @@ export class BlobFiles {
   }
 
   /**
-   * Saves the catalog, and deletes the data blobs that it declares dead. A failed save is retried after the deletions.
+   * Saves the catalog, and deletes the data blobs that it declares dead. If the save fails, it is retried after the
+   * deletions, which may have freed disk space.
    */
   async retain(catalog: DataBlobCatalog): Promise<void> {
     const note = (): Promise<void> => this.folder.writeMetadata(CATALOG_FILE, DATA_BLOB_CATALOG, catalog);
@@ -315,11 +319,11 @@ export class BlobFiles {
       this.#copies.set(id, Object.assign(new Copy(isSound ? blocks : 0), { isDamaged: !isSound }));
     }
     const beside = (await unlessAbsent(readdir(this.folder.directory))) ?? [];
-    // Earlier builds kept data blobs in a folder of this name.
+    // Earlier builds kept data blobs in the folder `packs`, which this build cannot read.
     if (beside.includes('packs'))
       throw new ScriptoriumError(
         'UNSUPPORTED_FORMAT',
-        `an earlier build has written ${this.folder.directory}/packs; start that build on it`,
+        `${this.folder.directory}/packs was written by an earlier build; run that build on this directory`,
       );
     const isDead = deadBy(this.catalog);
     await this.kept.load([...names, ...beside], (run) => !isDead(run.dataBlob) && this.#takes(run));
@@ -347,8 +351,9 @@ export class BlobFiles {
   }
 
   /**
-   * Reads blocks into `rest`, beginning at `block`, as far as they are adjacent on the disk and share one table of
-   * checksums. Resolves with the number of blocks read, which is 0 if the copy lacks `block`.
+   * Reads blocks into `rest`, beginning at `block`. Stops where the blocks are no longer adjacent on the disk, or where
+   * the next group of TABLE_BLOCKS checksums begins. Resolves with the number of blocks read, which is 0 if the copy
+   * does not have `block`.
    */
   async #readSome(id: BlobId, copy: Copy, block: number, rest: Piece): Promise<number> {
     const run =
@@ -373,8 +378,8 @@ export class BlobFiles {
   }
 
   /**
-   * Calls `read` with the copy of blob `id`, and marks the copy as damaged if the error says so. If the copy was
-   * replaced during a failed read, the read is repeated on the new copy.
+   * Calls `read` with the copy of blob `id`. If `read` fails with a code in DAMAGE, marks the copy as damaged. But if
+   * the copy was replaced during the failed read, the read is repeated on the new copy.
    */
   async #notingDamage<T>(id: BlobId, read: (copy: Copy) => Promise<T>): Promise<T> {
     const copy = this.#copyOf(id);

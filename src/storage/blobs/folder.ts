@@ -3,7 +3,7 @@
  * holds:
  * - Small metadata files. Each has two copies of its content, so that it survives damage to one of them.
  * - The reserve: a file that only occupies space. A full disk can be freed only after a new snapshot has been stored,
- *   so that snapshot is written into the reserve.
+ *   so the reserve's space is used for that snapshot.
  *
  * docs/internals/disk-format.md describes the formats.
  */
@@ -40,7 +40,7 @@ export class BlobFolder {
   readonly #reserving = new Semaphore(1);
   #isMade = false;
   #newFiles = 0;
-  /** False if the disk had no room for the reserve, and no resize has succeeded since. */
+  /** False if a resize of the reserve has failed for lack of space, and none has succeeded since. */
   #hasRoom = true;
 
   constructor(directory: string, clusterId: string) {
@@ -57,7 +57,8 @@ export class BlobFolder {
   }
 
   /**
-   * The size of a file; null if it does not exist. A running scribe may delete a file while a tool inspects the folder.
+   * Returns the size of a file, or null if it does not exist. A listed file may be gone, because a running scribe can
+   * delete it while a tool inspects the folder.
    */
   async sizeOf(name: string): Promise<number | null> {
     return (await unlessAbsent(stat(this.pathOf(name))))?.size ?? null;
@@ -68,8 +69,7 @@ export class BlobFolder {
   }
 
   /**
-   * Cleans up after a crash: removes unfinished files, and fsyncs the names of the rest. Call it before the first
-   * write.
+   * Cleans up after a crash: removes unfinished files, and fsyncs the folder. Call it before the first write.
    */
   async recover(): Promise<void> {
     const names = await this.names();
@@ -89,7 +89,8 @@ export class BlobFolder {
   }
 
   /**
-   * Begins a new file under a temporary name. With `usesReserve`, the reserve file becomes the new file, if it exists.
+   * Creates a new file under a temporary name. If `usesReserve` is true and the reserve exists, the reserve is renamed
+   * to become the new file.
    */
   async newFile(usesReserve = false): Promise<NewFile> {
     await this.#make();
@@ -99,8 +100,9 @@ export class BlobFolder {
   }
 
   /**
-   * Resizes the reserve. Resolves with false if the disk has no room for that size. Any other error says nothing about
-   * the free space, so the call then repeats its previous answer. `reservedBytes` shows whether the resize succeeded.
+   * Resizes the reserve. Resolves with true on success, and with false if the disk has no room for that size. After any
+   * other error, the free space is unknown, so it resolves with the previous call's result. To see whether the resize
+   * succeeded, check `reservedBytes`.
    */
   reserve(bytes: number): Promise<boolean> {
     const resize = async (): Promise<void> => {
@@ -130,14 +132,14 @@ export class BlobFolder {
     return this.#reserving.run(1, async () => {}).then(() => this.#changing.run(1, async () => {}));
   }
 
-  /** Runs a write that will lead to freeing space. If the disk is full, deletes the reserve and tries once more. */
+  /** Runs a write that is needed to free space. If the disk is full, deletes the reserve and tries once more. */
   async evenIfFull(write: () => Promise<void>): Promise<void> {
     await write().catch(async (error: unknown) => {
       if (codeOf(error) !== 'NO_SPACE' || !(await this.#takeReserve((path) => rm(path).then(write)))) throw error;
     });
   }
 
-  /** Wraps `content` in a header and a checksum. With no content, the result is the trailer of a blob's file. */
+  /** Wraps `content` in a header and a checksum. Without `content`, returns the trailer that ends every blob file. */
   framed(content: Uint8Array = new Uint8Array(0)): Uint8Array {
     const writer = new ByteWriter(FRAMING_BYTES + content.length);
     writer.raw(MAGIC);
@@ -157,22 +159,22 @@ export class BlobFolder {
 
   /**
    * Reads a metadata file. Resolves with null if the file is absent, is damaged in both copies, or belongs to another
-   * cluster. Rejects with UNSUPPORTED_FORMAT if another version has written it.
+   * cluster. Rejects with UNSUPPORTED_FORMAT if a different version of Scriptorium wrote it.
    */
   async readMetadata<Value>(name: string, codec: Codec<Value>): Promise<Value | null> {
     const [sound] = await this.#soundCopiesIn(name);
     if (sound === undefined) return null;
     const reader = new ByteReader(sound, MAGIC.length, sound.length - 4);
     try {
-      if (reader.u32() !== VERSION) throw new Error(`it is not of format ${VERSION}`);
+      if (reader.u32() !== VERSION) throw new Error(`the file's format version is not ${VERSION}`);
       return reader.hex128() === this.clusterId ? codec.decode(reader.rest()) : null;
     } catch (cause) {
-      const why = `another version has written ${this.pathOf(name)}; start that version on this directory`;
+      const why = `${this.pathOf(name)} was written by another version of Scriptorium; run that version on this directory`;
       throw new ScriptoriumError('UNSUPPORTED_FORMAT', why, { cause });
     }
   }
 
-  /** Returns those of the two copies in a metadata file whose checksum is right. */
+  /** Returns the intact copies of a metadata file's content: none, one or both. */
   async #soundCopiesIn(name: string): Promise<Uint8Array[]> {
     const bytes = await readFile(this.pathOf(name)).catch((error: unknown) =>
       ['ENOENT', 'EIO'].includes(codeOf(error)) ? Buffer.alloc(0) : Promise.reject(error),

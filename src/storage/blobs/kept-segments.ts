@@ -3,7 +3,7 @@
  * avoid writing them twice, they stay where the journal wrote them, and their segment is kept after the log is dropped.
  * This takes three steps for a segment N:
  * 1. `hold` creates an empty file `kept-N.log`. When the journal no longer needs the segment, it sees that file, and
- *    renames the segment to that name instead of reusing it.
+ *    renames the segment to that name instead of reusing it. The segment thus replaces the empty file.
  * 2. `save` writes the file `N.index`, which lists the values in the segment. Until then, only the log has that list.
  * 3. `sweep` deletes both files once none of the values is needed any more.
  *
@@ -20,8 +20,8 @@ import { syncFolder } from './new-file.ts';
 import type { OpenFiles } from './open-files.ts';
 
 /**
- * A run: the part of a data blob that one log entry (`index`) has brought. It has `blocks` blocks, and begins at block
- * number `block` of the data blob. It lies at byte `position` of `segment`, followed by the checksums of its blocks.
+ * A run is the part of a data blob that arrived in the log entry `index`. It is `blocks` blocks long, and begins at
+ * block number `block` of the data blob. It is stored at byte `position` of `segment`, followed by its checksums.
  */
 const RUN = struct({ dataBlob: u64, block: u32, blocks: u32, index: u64, segment: u32, position: u32 });
 export type Run = ValueOf<typeof RUN>;
@@ -35,7 +35,7 @@ const MAX_RUNS = 2 ** 20;
 interface Segment {
   /** The runs in this segment that are still needed. */
   runs: Run[];
-  /** False if the segment's index file must be written, because it may lack some of the runs. */
+  /** False if the segment's index file must be written, because some of the runs may be missing from it. */
   isSaved: boolean;
   /** Size of the file `kept-N.log`; 0 while the journal still uses the segment. */
   keptBytes: number;
@@ -48,7 +48,7 @@ const digitsOf = (segment: number): string => segment.toString(16).padStart(16, 
 const numbersIn = (names: readonly string[], pattern: RegExp): number[] =>
   names.flatMap((name) => pattern.exec(name)?.[1] ?? []).map((digits) => Number.parseInt(digits, 16));
 
-/** By how many bytes a segment exceeds the space that its live blocks justify. Negative if it is well used. */
+/** Returns the segment's size minus MAX_SPACE_FACTOR times the size of its live blocks. Negative if it is well used. */
 function excessOf(segment: Segment): number {
   segment.liveBlocks ??= segment.runs.reduce((sum, { blocks }) => sum + blocks, 0);
   return segment.keptBytes - MAX_SPACE_FACTOR * BLOB_BLOCK_BYTES * segment.liveBlocks;
@@ -58,8 +58,8 @@ export class KeptSegments {
   /** The kept segments whose index file is damaged or missing, so that their content is unknown. */
   readonly #unknown = new Set<number>();
   /**
-   * True if there may be kept files that `#segments` does not list. A crash can leave such files. So can the journal,
-   * if it renames a segment just after `sweep` has deleted the empty file.
+   * True if there may be `kept-N.log` files that `#segments` does not list. A crash can leave such files behind. So can
+   * a race in which the journal renames a segment just after `sweep` has deleted the empty file.
    */
   #hasStrays = true;
   readonly #folder: BlobFolder;
@@ -93,7 +93,7 @@ export class KeptSegments {
   async load(names: readonly string[], takes: (run: Run) => boolean): Promise<void> {
     for (const segment of numbersIn(names, /^([\da-f]{16})\.index$/)) {
       const runs = await this.#folder.readMetadata(`${digitsOf(segment)}.index`, INDEX);
-      // A file whose runs lie in another segment has the wrong name, and says nothing about this segment.
+      // If the runs lie in another segment, the index file has the wrong name, so treat it like a damaged file.
       if (runs === null || runs.some((run) => run.segment !== segment)) this.#unknown.add(segment);
       else this.#segments.set(segment, { runs: runs.filter(takes), isSaved: true, keptBytes: 0 });
     }
@@ -103,7 +103,7 @@ export class KeptSegments {
 
   /**
    * Keeps the journal from reusing a segment, provided that the journal has not released it yet. Call `add` before the
-   * next `sweep`, which ends the hold on a segment without runs.
+   * next `sweep`, because `sweep` ends the hold on any segment that has no runs.
    */
   async hold(segment: number): Promise<void> {
     if (this.#segments.get(segment)?.isSaved === false) return;
@@ -143,7 +143,7 @@ export class KeptSegments {
     assert(this.isSaved, 'no segment is held or added while the indexes are being saved');
   }
 
-  /** Lets `sweep` delete the segments without a readable index. Call this only when no data blob is missing. */
+  /** Allows `sweep` to delete kept segments that have no readable index. Call this only if no data blob is missing. */
   forgetUnknown(): void {
     this.#hasStrays ||= this.#unknown.size > 0;
     this.#unknown.clear();
@@ -172,8 +172,9 @@ export class KeptSegments {
   }
 
   /**
-   * Chooses the segments to compact, the most wasteful first, and returns the ids of the data blobs in each. Returns
-   * none while the segments as a whole are within the limits. It uses the file sizes that the last `sweep` has read.
+   * Chooses the segments to compact, the most wasteful first, and returns the ids of the data blobs in each. Returns an
+   * empty list while the kept segments as a whole stay within MAX_SPACE_FACTOR and MAX_RUNS. It uses the file sizes
+   * that the last `sweep` has read.
    */
   victims(): number[][] {
     const kept = [...this.#segments.values()].filter(({ keptBytes, runs }) => keptBytes > 0 && runs.length > 0);

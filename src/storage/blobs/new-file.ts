@@ -1,7 +1,7 @@
 /**
  * Creates a file atomically: the file is written under a temporary name, and gets its real name only when it is
  * complete and durable. Where the file system allows it, all but the last few kilobytes are written with direct I/O,
- * because copying into the page cache would take more processor time than all the other work.
+ * because copying the bytes into the page cache would take more processor time than everything else in the write.
  */
 import { constants, type FileHandle, open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
@@ -11,7 +11,8 @@ import { isUnsupported, making } from '../file-errors.ts';
 import { ALIGNMENT, alignedIn, refusesDirectIo } from './open-files.ts';
 
 /**
- * A new file is fsynced after this many bytes, because an fsync of the journal may have to wait for all pending writes.
+ * A new file is fsynced every time this many bytes have been written. An fsync of the journal may have to wait for all
+ * pending writes on the disk, so a large backlog here would delay appends.
  */
 const MAX_UNSYNCED_BYTES = 2 * 1024 * 1024;
 /** Size of the stage: the aligned buffer in which bytes are collected, and which is written when it is full. */
@@ -22,8 +23,8 @@ const DIRECT_UNIT_BYTES = 64 * 1024;
 const stages = new BufferPool(4 * STAGE_BYTES);
 
 /**
- * A file that is being written. Each call must end before the next begins. Calls reject with NO_SPACE, READ_ONLY,
- * IO_ERROR or another error of the file system.
+ * A file that is being written. Calls must not overlap. They reject with NO_SPACE, READ_ONLY, IO_ERROR or another
+ * error of the file system.
  */
 export class NewFile {
   readonly #temporary: string;
@@ -73,7 +74,10 @@ export class NewFile {
     });
   }
 
-  /** Closes the file, and removes it unless it was finished. Never rejects: the next start removes any leftovers. */
+  /**
+   * Closes the file, and removes it unless it was finished. Never rejects, because any leftover file is removed when
+   * the scribe next starts.
+   */
   async [Symbol.asyncDispose](): Promise<void> {
     stages.give(this.#memory);
     await this.#direct?.close().catch(() => {});

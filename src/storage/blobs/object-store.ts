@@ -1,9 +1,9 @@
 /**
- * Stores the objects on one disk. An object is a snapshot or a bundle of code, and consists of a blob (blob-files.ts)
- * and a label: a metadata file with the object's size and hash, and for a snapshot its manifest and verification. An
- * object exists once its label is durable.
+ * Stores a scribe's objects on its disk. An object is a snapshot or a bundle of code, and consists of a blob
+ * (blob-files.ts) and a label. The label is a metadata file with the object's size and hash. A snapshot's label also
+ * holds its manifest and its verification. An object exists once its label is durable.
  *
- * A snapshot may be used only after a worker has verified it, and that verification is durable in the label. This class
+ * A snapshot may be used only after a worker has verified it and the verification is durable in the label. This class
  * drops unverified snapshots that have been superseded. The caller decides when to drop a verified snapshot.
  */
 import { Semaphore } from '../../base/concurrency.ts';
@@ -23,8 +23,8 @@ import type { Snapshot } from '../../wire/snapshot.ts';
 import type { BlobFiles } from './blob-files.ts';
 
 /**
- * At most this many snapshots wait for their verification, because each may be as large as the state. That is enough
- * for two workers at once. A third snapshot causes the oldest to be dropped.
+ * At most this many unverified snapshots are kept, because each may be as large as the state. The limit lets two
+ * workers take snapshots concurrently. A third unverified snapshot causes the oldest to be dropped.
  */
 const MAX_UNVERIFIED = 2;
 
@@ -49,8 +49,8 @@ export class ObjectStore {
   /** All objects, in the order in which they were stored or found at startup. */
   readonly #objects = new Map<ObjectId, StoredObject>();
   /**
-   * Renames and deletions run one at a time, because the same object may be stored twice at once, or be stored again
-   * while it is being dropped.
+   * Serializes renames and deletions, because two uploads of the same object may run concurrently, and an object may be
+   * stored again while it is being dropped.
    */
   readonly #turn = new Semaphore(1);
 
@@ -91,7 +91,7 @@ export class ObjectStore {
     return copy?.isWhole === true && copy.blocks === blocksIn(descriptor.bytes);
   }
 
-  /** All verified snapshots, also damaged ones, oldest first. */
+  /** All verified snapshots, including damaged ones, oldest first. */
   get verified(): readonly VerifiedSnapshot[] {
     return this.all
       .flatMap((object) => {
@@ -114,21 +114,22 @@ export class ObjectStore {
     return this.verified.findLast(({ isWhole }) => isWhole)?.snapshot ?? null;
   }
 
-  /** The manifest of the snapshot after which the log starts, even if its blocks are damaged. */
+  /** Returns the manifest of the verified snapshot that ends at index `logStart`, even if its blocks are damaged. */
   atStart(logStart: number): Snapshot | null {
     return this.verified.findLast(({ snapshot }) => snapshot.id.index === logStart)?.snapshot ?? null;
   }
 
   /**
    * Stores an object, and resolves when it is durable. An existing copy is replaced, but its verification is kept
-   * unless the new label has a later one. `labelOf` is called after the last piece. Rejects with BAD_SNAPSHOT if the
-   * label describes another number of blocks, and with the errors of `pieces` and of the file system.
+   * unless the new label has a later one. `labelOf` is called after the last piece has arrived. Rejects with
+   * BAD_SNAPSHOT if the label's size does not match the number of blocks. Also passes on the errors of `pieces` and of
+   * the file system.
    */
   store(kind: ObjectKind, pieces: Pieces, labelOf: () => Label): Promise<void> {
     return this.files.write(pieces, kind === 'snapshot', async (finish, blocks) => {
       const { descriptor, verification } = labelOf();
       if (blocks !== blocksIn(descriptor.bytes))
-        throw new ScriptoriumError('BAD_SNAPSHOT', 'the descriptor does not describe the uploaded blocks');
+        throw new ScriptoriumError('BAD_SNAPSHOT', 'the number of uploaded blocks does not match the declared size');
       const object = { id: idOf(descriptor), descriptor, verification, snapshot: manifestOf(descriptor) };
       await this.#turn
         .run(1, () => finish(object.id).then(() => this.#label(object)))
@@ -153,7 +154,8 @@ export class ObjectStore {
   }
 
   /**
-   * Forgets an object at once, and deletes its files in the background. If that fails, the next start finds them again.
+   * Forgets an object immediately, and deletes its files in the background. If the deletion fails, the files are found
+   * again when the store is next opened.
    */
   drop(id: ObjectId): void {
     this.#objects.delete(id);
@@ -174,7 +176,10 @@ export class ObjectStore {
     return this.#turn.run(1, async () => {});
   }
 
-  /** Writes the object's label, unless the existing label is as recent. Then drops superseded unverified snapshots. */
+  /**
+   * Writes the object's label, and then drops the unverified snapshots that are superseded. Does nothing if the object
+   * already has a label and `object` brings no later verification.
+   */
   async #label(object: StoredObject): Promise<void> {
     const known = this.#objects.get(object.id);
     if (

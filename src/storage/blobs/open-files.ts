@@ -11,9 +11,12 @@ import { ScriptoriumError } from '../../base/errors.ts';
 import { assert } from '../../core/assert.ts';
 import { codeOf } from '../file-errors.ts';
 
-/** Direct I/O needs memory, offsets and lengths aligned to this. Devices that need more are read via the page cache. */
+/**
+ * Direct I/O needs memory, offsets and lengths that are aligned to this many bytes. A device that needs a larger
+ * alignment is read through the page cache.
+ */
 export const ALIGNMENT = 4096;
-/** The most files in the cache. A file that has left the cache stays open until its reads have ended. */
+/** The maximum number of cached files. A file that has left the cache stays open until its reads have ended. */
 const MAX_OPEN = 16;
 /** The cache is emptied this long after the first file was added to it. */
 const OPEN_MILLIS = 1000;
@@ -39,7 +42,8 @@ async function readAt(descriptor: number, position: number, into: Uint8Array): P
 }
 
 /**
- * Returns `length` bytes of `memory`, from its first aligned address. `memory` needs ALIGNMENT bytes more than that.
+ * Returns `length` bytes of `memory`, starting at its first aligned address. `memory` must have at least
+ * `length + ALIGNMENT` bytes.
  */
 export function alignedIn(memory: Uint8Array, length: number): Uint8Array {
   const start = (ALIGNMENT - addon().offsetInPage(memory)) % ALIGNMENT;
@@ -69,7 +73,7 @@ export class OpenFile {
     if (result === into.length) return into;
     if (result >= 0) throw new ScriptoriumError('CORRUPT', 'the file is cut short');
     const code = getSystemErrorName(result);
-    throw Object.assign(new Error(`a read fails with ${code}`), { code });
+    throw Object.assign(new Error(`a read failed with ${code}`), { code });
   }
 
   /** Like `read`, but caches the result while the file is open. Use it for small ranges that many reads need. */

@@ -14,15 +14,15 @@ export interface Answer {
   readonly name: string;
   readonly unit: 'writes/s' | 'bytes/s' | 'µs';
   readonly value: number;
-  /** The interval in which another run is expected to find the value. Null if the measurement was too short. */
+  /** The 95 % confidence interval of `value`. Null if the measurement was too short. */
   readonly range: readonly [low: number, high: number] | null;
   /** The start time of the load that gave this answer. It identifies that load in `BenchRun.steps`. */
   readonly time: string;
-  /** The bottleneck. Null if the load met none, or if another answer from the same load already names it. */
+  /** The bottleneck. Null if the load reached none, or if another answer from the same load already reports it. */
   readonly limit: Limit | null;
 }
 
-/** Student's t for 95 % confidence, indexed by the number of blocks. */
+/** Student's t for 95 % confidence, indexed by the number of blocks into which `rangeOf` groups the seconds. */
 const STUDENT = [0, 0, 12.71, 4.3, 3.18, 2.78, 2.57];
 /** A measurement of fewer seconds than this gets no confidence interval. */
 export const MIN_RANGE_SECONDS = 3;
@@ -31,8 +31,8 @@ export const MIN_RANGE_SECONDS = 3;
  * Returns the 95 % confidence interval around `value`, or null if there is too little data. `seconds` holds the value
  * of the same metric in each second.
  *
- * Adjacent seconds are not independent, because a slow fsync or a busy neighbour slows several in a row. So the seconds
- * are grouped into a few long blocks, and the blocks' means are treated as independent (the method of batch means).
+ * Adjacent seconds are not independent, because a slow fsync or another busy process affects several in a row. So the
+ * seconds are grouped into a few long blocks, whose means are treated as independent (the method of batch means).
  */
 export function rangeOf(value: number, seconds: readonly number[]): Answer['range'] {
   const length = Math.min(seconds.length, STUDENT.length - 1);

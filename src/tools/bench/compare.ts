@@ -1,6 +1,6 @@
 /**
- * Compares the reports of several runs of `scriptorium bench`, and tells real differences from noise. The first run is
- * the baseline. The headline results that are compared are called answers (see answer.ts).
+ * Compares the reports of several runs of `scriptorium bench`, and distinguishes real differences from noise. The first
+ * run is the baseline. The headline results that are compared are called answers (see answer.ts).
  */
 import type { Chart } from '../../ops/web/browser/data.ts';
 import type { Page, Table, Tile } from '../../ops/web/report-page.ts';
@@ -38,7 +38,8 @@ const gainOf = (answer: Answer, other: Answer): number =>
 
 /**
  * Classifies `answer` relative to `other`. A difference counts only if the two confidence intervals do not overlap at
- * all. The test is this strict because separate runs vary more than the seconds within one run do.
+ * all. The test is so strict because an interval reflects only the variation within one run, and separate runs vary
+ * more than that.
  */
 export function differenceOf(
   answer: Answer,
@@ -58,8 +59,9 @@ export const commonAnswers = (all: readonly Contender[]): Answer[][] =>
     .filter(({ length }) => length === all.length);
 
 /**
- * If a loss is within the noise, the required share of the baseline is multiplied by this factor. Noise must not excuse
- * every loss, because a single stall can make a confidence interval so wide that it overlaps any other.
+ * `failuresOf` requires each answer to reach a share of the baseline's answer. If the difference is within the noise,
+ * that share is multiplied by this factor, so 0.9 becomes 0.45. The requirement is not dropped altogether, because a
+ * single stall can make a confidence interval so wide that it overlaps any other.
  */
 const EXCUSED = 0.5;
 

@@ -52,7 +52,7 @@ export async function demonstrate(options: DemonstrationOptions): Promise<Demons
       () => {}, // The demonstration was aborted, so the leader is not killed.
     );
     const [recorded] = await Promise.all([load, killed]);
-    if (signal.aborted) throw new ScriptoriumError('ABORTED', 'told to stop before the demonstration was over');
+    if (signal.aborted) throw new ScriptoriumError('ABORTED', 'the demonstration was interrupted');
     const after = await awaitLeader(workers, { signal });
     const readBack = await acknowledgements.readBack(await readClusterFile(cluster.clusterFile), command);
     return { recorded, leaderBefore: leader.workerId, leaderAfter: after.workerId, readBack };

@@ -32,7 +32,7 @@ export async function observe(contacts: Contacts, names: HostNames, isEmbedded: 
   const found = scribesAmong(await askEach(addresses, contacts));
   const own = Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ address }) => address));
   const here = own.flatMap((address) => names[address] ?? [])[0] ?? hostname();
-  // Hosts are named by address. Their own host names may all be equal, if they were made from one machine image.
+  // Name each host by its address, because hosts made from one machine image may all report the same host name.
   const hostAt = (server: string): string => {
     const { host } = splitAddress(server);
     return names[host] ?? (isLoopback(host) || own.includes(host) ? here : host);
@@ -44,7 +44,7 @@ export async function observe(contacts: Contacts, names: HostNames, isEmbedded: 
   async function read(id: string, address: string, roles: Reading['roles']): Promise<Reading[]> {
     const peer = peers.at([address])[0]!;
     const asked = askUsage(peer).finally(() => tried.add(address));
-    // Do not wait for a scribe that was tried before and is still not connected: it would delay every load by seconds.
+    // Do not wait for a scribe that was tried before and is still not connected. Waiting would delay every load.
     // The request continues in the background, and reconnects if it can.
     const usage = roles[0] === 'scribe' && tried.has(address) && !peer.isOpen ? null : await asked;
     if (roles.includes('leader') && usage?.leadingTerm === undefined)

@@ -19,7 +19,7 @@ export function intervalLogOf({ steps }: BenchRun): string {
     lines.push(`#[StartTime: ${(start / 1000).toFixed(3)} (seconds since epoch), ${new Date(start)}]`);
   lines.push('"StartTimestamp","Interval_Length","Interval_Max","Interval_Compressed_Histogram"');
   for (const step of steps) {
-    // A tag may hold neither spaces nor commas.
+    // The format allows neither spaces nor commas in a tag.
     const tag = nameOf(step, steps).replaceAll(/[ ,]+/g, '-');
     const begun = (Date.parse(step.time) - start) / 1000;
     for (const [second, { histogram: encoded }] of step.result.perSecond.entries()) {

@@ -6,8 +6,10 @@
  * a large part of a call's latency. A slow stage of the write path is not enough evidence, because every stage is slow
  * when the processors are busy. If the evidence points to several resources or to none, the limit is `unknown`.
  *
- * "Alone" refers to a disk or link as it was measured before the load. A slow scribe matters only if the fastest commit
- * quorum includes it; `lastOfQuorum` selects the slowest scribe of that quorum.
+ * The word "alone" marks a measurement of a disk or link that was taken before the load started.
+ *
+ * A commit waits only for the fastest scribes that form a quorum, so the other scribes cannot be the bottleneck.
+ * `lastOfQuorum` selects the slowest scribe of that quorum.
  */
 
 import { formatMicros, formatShare, formatSpeed } from '../../base/format.ts';
@@ -52,18 +54,18 @@ export const limit = (kind: Limit['kind'], evidence: string): Limit => ({
 export const BUSY = 0.85;
 /** A thread that runs for this share of the time effectively has its own core, so more cores would not help it. */
 const OWN_CORE = 0.75;
-/** A host's processors are contended if its threads' waits for a processor add up to this share of the time. */
+/** A host's processors are contended if the times that its threads wait for a processor add up to this share. */
 const CONTENDED = 0.4;
-/** Throttling or a CPU quota that blocks work for this share of the time delays far more than 1 % of the calls. */
+/** Throttling or a CPU quota counts as a limit if it blocks work for this share of the time. That ruins the p99. */
 const HELD = 0.15;
 /**
- * A disk or link counts as saturated if it carries between these shares of its measured bandwidth. If it carries more,
- * the bandwidth was measured wrongly, and nothing is concluded.
+ * A disk or link counts as saturated if its traffic is between `from` and `to` times its measured bandwidth. More
+ * traffic than that shows that the measurement was wrong, so nothing is concluded.
  */
 const FULL = { from: 0.7, to: 1.6 };
 /**
- * A disk or link latency explains a call's latency if it is at least this share of it. The share is below one half
- * because a call often waits for the previous write as well as for its own.
+ * A disk or link counts as the limit if its latency is at least this share of a call's latency. The share is below one
+ * half because a call often waits for two writes: the one in progress, and then its own.
  */
 const DOMINANT = 0.4;
 /** A disk stall explains a p99 latency if the stall lasted longer than this share of the p99. */
@@ -91,7 +93,7 @@ function threadsOnWritePath({ threads, roles }: Utilization): ThreadUse[] {
 
 /**
  * Applies `examine` to each process, and returns the limits that can affect calls. Limits of the load generator and the
- * leader always count. A scribe's limits count only if no commit quorum can be formed from scribes without any.
+ * leader always count. Limits of scribes count only if every possible commit quorum includes a scribe with a limit.
  */
 function limitsOnWritePath(step: Measured, hardware: Hardware, examine: typeof fullProcessors): Limit[] {
   const find = (process: Utilization): Limit[] => examine(step, process);
@@ -117,7 +119,10 @@ const isSaturated = ({ running, waiting }: ThreadUse): boolean => running + wait
 /** Whether a thread waited for a processor much longer than it ran, as happens under a CPU quota. */
 const isStarved = ({ running, waiting }: ThreadUse): boolean => waiting >= Math.max(HELD, 3 * running);
 
-/** Returns a limit for each thread that hardly ever slept, unless contention for the host's processors explains it. */
+/**
+ * Returns a limit for each thread that hardly ever slept. Skips a thread that was mostly held up by contention for the
+ * host's processors, which `fullProcessors` reports.
+ */
 function saturatedThreads(step: Measured, process: Utilization, isUsedUp = isSaturated): Limit[] {
   const { id, host, roles } = process;
   const found = threadsOnWritePath(process).filter(
@@ -186,8 +191,8 @@ function fullBandwidths(step: Measured, hardware: Hardware): Limit[] {
 function partsOfCall(step: Measured, hardware: Hardware) {
   const { load, result, utilization } = step;
   const stages = utilization.find(({ roles }) => roles.includes('leader'))?.stages;
-  // If most callers are occupied, calls are made late because they queue behind earlier calls. That wait is only a
-  // symptom, so use the service time, which excludes it. Otherwise any delay before a call is part of its latency.
+  // A call's latency runs from when it was due, and its service time from when it was sent. If most callers are busy,
+  // calls are sent late because they queue behind earlier calls. That wait is only a symptom, so use the service time.
   const inFlight = ((result.throughput / load.batch) * result.serviceMicros.p50) / 1e6;
   const { p50 } = inFlight > load.outstanding / 2 ? result.serviceMicros : result.latencyMicros;
   // For a closed loop with many callers, derive the mean latency from the throughput. Unlike p50, it includes stalls.
@@ -202,7 +207,7 @@ function partsOfCall(step: Measured, hardware: Hardware) {
     const use = useOf(step, scribe);
     const alone = scribe.disk?.p50Micros ?? 0;
     const loaded = use === undefined ? Number.NaN : use.stages.fsync.p50Micros || alone;
-    // On busy processors a scribe notices late that a write is done, so its fsync time overstates the disk's latency.
+    // On busy processors, a scribe is slow to notice that a write is done, so its fsync time overstates disk latency.
     return use !== undefined && use.processors.busy >= BUSY ? Math.min(loaded, alone) : loaded;
   };
   const last = lastOfQuorum(hardware, (scribe) => trip(scribe) + sync(scribe));
@@ -220,7 +225,7 @@ function longWaits(step: Measured, hardware: Hardware): Limit[] {
   return [...ifLong('disk-latency', disk, `, at ${last?.id} on ${last?.host}`), ...ifLong('link-latency', trips, '')];
 }
 
-/** Returns the first limit if all are of the same kind, an `unknown` limit if they differ, and undefined if empty. */
+/** Returns the first limit if all limits are of one kind, `unknown` if they differ, and undefined if there are none. */
 function agreed(found: readonly Limit[]): Limit | undefined {
   const names = [...new Set(found.map(({ kind }) => KINDS[kind][0]))];
   return names.length > 1 ? limit('unknown', `the measurements point at ${names.join(', and at ')}`) : found[0];
@@ -261,9 +266,9 @@ export function limitOf(step: Measured, hardware: Hardware): Limit {
  * Explains why a load at a fixed rate (`step`) missed the latency goal `p99Micros`. `closed` is a closed-loop load of
  * the same calls, which shows the peak throughput.
  *
- * The general analysis in `step.limit` can mislead here, for two reasons. It describes the median call, which explains
- * nothing if only the slowest calls missed the goal. And busy threads mean little far below the peak throughput:
- * threads with spare time make smaller batches, so they look busy at any rate.
+ * The general analysis in `step.limit` can mislead here, for two reasons. First, it describes the median call, which
+ * explains nothing if only the slowest calls missed the goal. Second, busy threads mean little far below the peak
+ * throughput: a thread with spare time just processes more and smaller batches, so it looks busy at any rate.
  */
 export function whyMissed(
   step: Measured & { limit: Limit },

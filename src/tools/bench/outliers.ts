@@ -1,5 +1,5 @@
 /**
- * Finds the seconds of a load that were unusually slow, and lists what else was observed at that time, such as a
+ * Finds the seconds in which a benchmark's load was unusually slow, and lists what else was observed then, such as a
  * snapshot or a slow disk write. It reports only observations, and never guesses a cause.
  */
 import { formatCount, formatCounted, formatMicros, formatShare } from '../../base/format.ts';
@@ -20,8 +20,8 @@ export interface Outlier {
 }
 
 /**
- * A second is an outlier if its longest call took this many times as long as in a typical second. It is also an outlier
- * if it had fewer than half of the typical number of writes.
+ * A second is an outlier if its longest call took more than this many times as long as the longest call of a typical
+ * second. A second is also an outlier if it had fewer than half of the typical number of writes.
  */
 const SLOWER = 4;
 /** Other programs are mentioned if their share of the processors exceeds their typical share by this much. */

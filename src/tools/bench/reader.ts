@@ -1,7 +1,7 @@
 /**
- * Measures how long a write takes to reach a program that follows the log. The time runs from when a call was due until
- * the reader has received the call's last entry. One reader serves all loads of a run, because a new reader would first
- * have to catch up with the whole log.
+ * Measures, for `bench`, how long a write takes to reach a program that follows the log. The time runs from when a call
+ * was due until the reader has received the call's last entry. One reader serves all loads of a run, because a new
+ * reader would first have to catch up with the whole log.
  */
 import { EventEmitter, once } from 'node:events';
 import { isScriptoriumError } from '../../base/errors.ts';
@@ -12,7 +12,7 @@ import { sequenceOf } from '../load/workload.ts';
 
 export interface ReaderStats {
   readonly latencyMicros: Latencies;
-  /** The number of calls that never reached the reader. Each is recorded with the time for which it was awaited. */
+  /** The number of calls that never reached the reader. The latency of each counts until the reader stopped waiting. */
   readonly unseen: number;
   /** The code of the error that stopped the reader, or null. */
   readonly error: string | null;
@@ -69,7 +69,8 @@ export class Reader {
     const unseen = this.#due.size;
     for (const last of this.#due.keys()) this.#record(last);
     const stats = { latencyMicros: this.#latencies.summary(), unseen, error: this.#error };
-    // Stop reading. Late entries would be mistaken for entries of the next load, which reuses the sequence numbers.
+    // If calls are missing, stop reading permanently. The next load reuses the sequence numbers, so late entries would
+    // be mistaken for entries of that load.
     if (unseen > 0) this.#error ??= 'DEADLINE_EXCEEDED';
     this.#latencies.reset();
     this.#startMillis = Number.POSITIVE_INFINITY;

@@ -17,7 +17,7 @@ export class RedisConnection extends RespConnection<Reply> {
       await once(socket, 'connect', { signal: AbortSignal.timeout(CONNECT_MILLIS) });
     } catch (cause) {
       socket.destroy();
-      throw new ScriptoriumError('UNREACHABLE', `no Redis answers at ${host}:${port}`, { cause });
+      throw new ScriptoriumError('UNREACHABLE', `cannot connect to Redis at ${host}:${port}`, { cause });
     }
     return new RedisConnection(socket, replyParser, (why) => new ScriptoriumError('CONNECTION_LOST', `Redis: ${why}`));
   }

@@ -24,7 +24,7 @@ export interface BenchReport {
     readonly mode: string;
     /** The maximum number of calls in flight. */
     readonly outstanding: number;
-    /** Entries per second of an open loop. Null for a closed loop, in which each caller waits for its last answer. */
+    /** Entries per second of an open loop. Null for a closed loop, where a caller waits for each answer in turn. */
     readonly rate: number | null;
     /** The number of entries in each call. */
     readonly batch: number;
@@ -39,7 +39,7 @@ export interface BenchReport {
   readonly samples: readonly SystemSample[];
   /** Events that the scribes recorded, such as elections. `seconds` counts from the start of the measurement. */
   readonly events: readonly { readonly seconds: number; readonly text: string }[];
-  /** The latency until writes reached a program that follows the log. Absent if that was not measured. */
+  /** How long writes took to reach a program that follows the log. Absent if that was not measured. */
   readonly reader?: ReaderStats;
   /** CPU seconds of all processes per million entries; null for remote servers or if nothing was acknowledged. */
   readonly cpuSecondsPerMillion: number | null;
@@ -58,7 +58,7 @@ export interface MeasureOptions extends LoadOptions {
   readonly hardware: Hardware;
 }
 
-/** Runs a load of calls to `target`, and meanwhile observes the `system` that answers them. */
+/** Runs a load of calls to `target`. During the load, it observes the `system` that answers the calls. */
 export async function measureTarget<Answer>(
   system: MeasuredSystem,
   target: Target<Answer>,
@@ -111,8 +111,9 @@ export const failedCalls = ({ errors }: Recorded): number => sum(Object.values(e
  * Returns whether the system sustained a load with a fixed rate: no call failed, and the throughput reached 95 % of the
  * rate. Always false for a closed loop.
  *
- * A stall at the very end can cost more than 5 % although the system is not overloaded. So 80 % is enough if the median
- * latency is below 2.5 % of the load's duration. A steady shortfall of 5 % would have pushed the median that high.
+ * A stall at the very end of a load can cost more than 5 % of the throughput, even if the system is not overloaded. So
+ * 80 % of the rate is enough if the median latency is below 2.5 % of the load's duration. An overloaded system cannot
+ * pass that way. If it is steadily 5 % too slow, the backlog grows, and a call halfway through already waits that long.
  */
 export const isKeptUp = ({ load: { rate, batch }, result }: BenchReport): boolean =>
   rate !== null &&

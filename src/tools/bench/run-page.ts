@@ -102,7 +102,7 @@ function overTime(steps: readonly BenchReport[], metric: 'acknowledged' | 'p99Mi
   };
 }
 
-/** Makes the charts of a sustained load, which was measured in consecutive parts. They are joined into one line. */
+/** Makes the charts of a sustained load. The load was measured in consecutive parts, which each chart joins. */
 function sustainedCharts({ steps, sustained }: BenchRun): Chart[] {
   const seconds = steps.flatMap(({ result }) => result.perSecond);
   const events = sustained?.dropSecond == null ? [] : [{ from: sustained.dropSecond, label: 'the step' }];
@@ -178,7 +178,8 @@ export function runPageOf(run: BenchRun): string {
       ...(run.sustained === undefined ? [stagesTable(run), outliersTable(steps)] : []),
     ],
     summary: [],
-    // The page embeds the raw report, except for the loads of a sustained run: a day's histograms overwhelm a browser.
+    // The page embeds the raw report. The steps of a sustained run are left out, because the histograms of a whole day
+    // would overwhelm a browser.
     report: run.sustained === undefined ? run : { ...run, steps: [] },
   });
 }

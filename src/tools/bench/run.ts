@@ -34,20 +34,20 @@ export interface BenchRun {
   readonly answers: Answer[];
   /** Every measured load, in chronological order. */
   readonly steps: BenchReport[];
-  /** The same loads measured on other stores. Each matches the step whose `load` differs only in `mode`. */
+  /** The same loads measured on other stores. Each report matches the step whose `load` differs only in `mode`. */
   readonly others: BenchReport[];
   /** The p99 latency goal. Present only if the run searched for the highest rate. */
   p99Micros?: number;
   /**
-   * Present only for a sustained load. `dropSecond` is the second from which the throughput stayed lower, or null if it
-   * never dropped. `hardware` was measured again after the load, and is null if that was not possible.
+   * Present only for a sustained load. `dropSecond` is the second at which the throughput dropped and did not recover,
+   * or null if it never dropped. `hardware` is a second measurement after the load, or null if none was possible.
    */
   sustained?: { readonly dropSecond: number | null; readonly hardware: Hardware | null };
   /** The cost of each command. Present only if the run used the user's own state machine. */
   readonly machine?: MachineCosts;
   /** False if the run was aborted, or if it ended early because all calls of a load failed. */
   isComplete: boolean;
-  /** The result of looking for the acknowledged writes afterwards. Null if they were not looked for. */
+  /** The result of reading the acknowledged writes back after the run. Null if they were not read back. */
   readBack: ReadBack | null;
 }
 
@@ -72,14 +72,14 @@ export interface RunOptions {
   readonly signal: AbortSignal;
 }
 
-/** What a plan works with. */
+/** The interface through which a plan measures loads and reports results. */
 export interface Bench extends Pick<RunOptions, 'workload' | 'note' | 'signal'> {
   /** The report so far. Results are added as they are measured, so that an abort loses nothing. */
   readonly run: BenchRun;
   readonly system: MeasuredSystem;
   /**
-   * Measures one load and adds it to the run. The load writes to the subject, unless `reads` gives the calls to make
-   * instead. Rejects with ABORTED if the run has been aborted.
+   * Measures one load and adds it to the run. By default the load writes to the subject. If `reads` is given, the load
+   * makes the calls of that target instead. Rejects with ABORTED if the run has been aborted.
    */
   measure(step: Step, reads?: Target<unknown>): Promise<BenchReport>;
 }
@@ -104,14 +104,14 @@ export const fixedLoads =
     }
   };
 
-/** Measures the hardware, runs the plan, and then looks for the acknowledged writes. */
+/** Measures the hardware, runs the plan, and then reads back the acknowledged writes to check that none was lost. */
 export async function runPlan(subject: Subject, plan: Plan, options: RunOptions): Promise<BenchRun> {
   const { entropy, progress } = options;
   // Aborted when all calls of a load fail. Otherwise we would keep calling a dead system, possibly for a whole day.
   const broken = new AbortController();
   const signal = AbortSignal.any([options.signal, broken.signal]);
   const { system, mode } = subject;
-  const environment = describeEnvironment(system); // before our own work raises the load average
+  const environment = describeEnvironment(system); // read it now, before the benchmark raises the load average
   options.note('bench: disks and links alone');
   const hardware = await system.hardware();
   const lists = { answers: [], steps: [], others: [] };
@@ -121,7 +121,7 @@ export async function runPlan(subject: Subject, plan: Plan, options: RunOptions)
 
   const measure: Bench['measure'] = async (step, reads) => {
     if (signal.aborted)
-      throw new ScriptoriumError('ABORTED', 'told to stop before a load was measured: there is no report');
+      throw new ScriptoriumError('ABORTED', 'stopped before any load was measured, so there is no report');
     const showProgress = (rate: number, p99: number, failed: number): void => {
       const stats = `${formatCount(rate)}/s, p99 ${formatMicros(p99)}, ${failed} failed`;
       progress(`${Math.round((performance.now() - start) / 1000)} s  ${settingOf(step)}: ${stats}`);
@@ -150,7 +150,7 @@ export async function runPlan(subject: Subject, plan: Plan, options: RunOptions)
   } finally {
     await reader?.close();
   }
-  // If calls have failed, the system may be down, and reading back may fail too. The report is still returned then.
+  // If calls have failed, the system may be down, so reading back may fail too. Return the report anyway in that case.
   const hasFaults = run.steps.some(({ result }) => faultsOf(result).length > 0);
   const readBack = () => subject.readBack().catch((error) => (hasFaults ? null : Promise.reject(error)));
   return options.signal.aborted ? run : { ...run, isComplete: !signal.aborted, readBack: await readBack() };

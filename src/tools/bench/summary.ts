@@ -26,20 +26,20 @@ import type { BenchRun } from './run.ts';
 
 /** The report warns if other programs used at least this share of the processors. */
 const CROWDED = 0.2;
-/** The report warns if the hypervisor took this share of the processors. It stops threads for milliseconds. */
+/** The report warns if the hypervisor took this share of the processors, which stalls threads for milliseconds. */
 const STOLEN = 0.05;
 /** Loads that reach this share of the highest throughput count as equally fast. */
 const AS_FAST = 0.95;
 /** The report warns of noise if the upper end of a result's range is at least this multiple of the lower end. */
 const AGREEING = 1.2;
-/** The report warns of a disk whose writes take this many times as long as a commit quorum's. */
+/** The report warns of a disk that takes this many times as long per write as the slowest disk that a commit needs. */
 const SLOWER = 4;
 
 /** Formats the ratio of `value` to `other`. Returns an empty string if `other` is missing or 0. */
 export const timesAsMuch = (value: number, other: number | undefined): string =>
   other === undefined || other === 0 ? '' : (value / other).toFixed(value < 10 * other ? 2 : 1);
 
-/** Names a load by its rate or calls in flight. Adds the batch size and value size if they vary among `steps`. */
+/** Returns a label for a load: its rate or calls in flight, plus batch and value size if they vary among `steps`. */
 export function nameOf({ load }: Pick<BenchReport, 'load'>, steps: readonly BenchReport[]): string {
   if (load.workload === 'read') return `${formatCounted(load.outstanding, 'reader')}, 1 MiB per call`;
   const differs = (field: 'batch' | 'valueBytes'): boolean => steps.some((other) => other.load[field] !== load[field]);
@@ -130,7 +130,7 @@ function dropTile({ dropSecond }: NonNullable<BenchRun['sustained']>): Tile {
   );
 }
 
-/** Returns all tiles of a run. If it measured a list of fixed loads, only the best load's values get tiles. */
+/** Returns all tiles of a run. If the run measured a list of fixed loads, only the best load's values get tiles. */
 export function tilesOf(run: BenchRun): Tile[] {
   const shown = run.answers.filter((answer) => !isFixed(run) || stepOf(run, answer) === bestOf(run.steps));
   const which = (answer: Answer): string =>
@@ -183,8 +183,8 @@ export const crowdingOf = (share: number): string[] =>
     : [`Other programs used ${formatShare(share)} of the processors. Measure again when it is quiet.`];
 
 /**
- * Warns if the hypervisor took much processor time. Besides the loads that gave answers, it checks all long trials,
- * because steal time lowers the highest rate by making such trials miss their goal.
+ * Warns if the hypervisor took much processor time (steal time). Checks the loads that gave answers, and also all long
+ * trials: if steal time makes a trial miss its goal, the search reports too low a rate.
  */
 function stealTimeOf(run: BenchRun): string[] {
   const long = run.steps.filter(({ result }) => result.seconds >= MIN_RANGE_SECONDS);
@@ -198,7 +198,7 @@ function stealTimeOf(run: BenchRun): string[] {
 /** Returns all warnings about conditions that may have distorted the run's results. */
 export function warningsOf(run: BenchRun): string[] {
   const { steps, hardware, answers } = run;
-  // Skip loads on servers that `bench` did not start, because those servers would be counted as other programs.
+  // Skip loads on servers that `bench` did not start. Their processor time would be attributed to other programs.
   const samples = steps.flatMap((step) => (step.cpuSecondsPerMillion === null ? [] : step.samples));
   const others = median(samples.map(({ othersShare }) => othersShare)) ?? 0;
   const needed = quorumDisk(hardware, 'p50Micros') ?? Number.POSITIVE_INFINITY;

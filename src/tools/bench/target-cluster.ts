@@ -1,6 +1,7 @@
 /**
  * Provides the cluster for a benchmark: a new one in a temporary directory, or one that is already running. A new
- * cluster has one worker. In mode `embedded` it runs inside the benchmark process, and in mode `client` in its own.
+ * cluster has one worker. In mode `embedded`, the worker runs inside the benchmark process. In mode `client`, it runs
+ * in a separate process.
  */
 
 import { fileURLToPath } from 'node:url';
@@ -71,7 +72,7 @@ async function systemOf(contacts: Contacts, leader: WorkerStatus, names: HostNam
   };
 }
 
-/** The worker in the benchmark process listens this many ports above the base port. */
+/** A worker inside the benchmark process listens on `basePort + WORKER_PORT`. */
 const WORKER_PORT = 20;
 
 /** Starts a temporary cluster on this machine. Closing it stops the servers and removes their data. */
@@ -139,9 +140,10 @@ export interface JoinedCluster extends TargetCluster {
  * Connects to a running cluster, after checking that the load will do no lasting damage. Rejects with BAD_OPTION:
  * - if `workload` is `set`, but the workers do not run the key-value store. Another state machine would misread the
  *   commands, and they would stay in its log.
- * - if `workload` is a user's state machine that may not be loaded on this cluster (see its `checkRunsOn`).
- * - if the cluster takes no snapshots, so that the load would stay in its log, unless `allowsGrowth` is true.
- * - if the cluster has an archive, which would keep the load, and `allowsGrowth` is false.
+ * - if `workload` is a user's state machine, and its `checkRunsOn` refuses this cluster.
+ * - if the cluster takes no snapshots, so that the load would stay in its log, and `allowsGrowth` is not true.
+ * - if the cluster has an archive, which would keep the load, and `allowsGrowth` is false. The value `'of the archive'`
+ *   allows the archive to grow, but not the log.
  *
  * `tls` is the directory with the certificates, if the cluster needs any.
  */
@@ -156,19 +158,19 @@ export async function joinCluster(
   if (workload === 'set' && leader.machine !== KEY_VALUE_STORE.name)
     throw new ScriptoriumError(
       'BAD_OPTION',
-      `these workers run ${leader.machine}, and the load is made of commands of the key-value store: nothing was written; --workload synthetic suits every cluster`,
+      `these workers run ${leader.machine}, but this workload needs the key-value store: nothing was written; use --workload synthetic, which works on every cluster`,
     );
   if (typeof workload === 'object') workload.checkRunsOn(leader);
   const keepsSyntheticLoad = leader.snapshots.logBytes === null;
   if (keepsSyntheticLoad && allowsGrowth !== true)
     throw new ScriptoriumError(
       'BAD_OPTION',
-      'this cluster takes no snapshots, so the load would stay on its disks for ever: nothing was written; give --allow-log-growth to accept that, for bench with --outstanding or --rate and no --sustain',
+      'this cluster takes no snapshots, so the load would stay on its disks permanently: nothing was written; pass --allow-log-growth to accept that (`bench` also needs --outstanding or --rate, and no --sustain)',
     );
   if (archiveStats(leader)?.setting && !allowsGrowth)
     throw new ScriptoriumError(
       'BAD_OPTION',
-      'this cluster has an archive, which would keep the gigabytes of the load: nothing was written; give --allow-log-growth to accept that',
+      'this cluster has an archive, which would keep the gigabytes that the load writes: nothing was written; pass --allow-log-growth to accept that',
     );
   const system = await systemOf(contacts, leader, names, false);
   const service = await Client.connect({ workers: [leading, ...leader.workers.map(({ address }) => address)], tls });

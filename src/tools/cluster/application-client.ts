@@ -16,7 +16,7 @@ export type Method = 'propose' | 'proposeBatch' | 'proposeEncoded' | 'read' | 'r
 /** An application's answer to one call: the return value or the error. */
 export interface Outcome {
   readonly value?: object;
-  /** The results of a batch. They are sent apart from `value`, where the errors among them would lose their codes. */
+  /** The results of a batch. Some may be errors, which would lose their codes if they were serialized in `value`. */
   readonly results?: readonly (Uint8Array | EncodedError)[];
   readonly error?: EncodedError;
 }
@@ -62,7 +62,8 @@ export function applicationClient(addresses: readonly string[], answered: () => 
       const end = performance.now() + (options.deadlineMillis ?? DEFAULT_DEADLINE_MILLIS);
       for (; !isClosed; await pause(RETRY_MILLIS)) {
         const deadlineMillis = Math.ceil(end - performance.now());
-        if (deadlineMillis < 1) throw new ScriptoriumError('DEADLINE_BEFORE_SEND', 'no application takes the call');
+        if (deadlineMillis < 1)
+          throw new ScriptoriumError('DEADLINE_BEFORE_SEND', 'no application accepted the call before its deadline');
         try {
           return (await attempt(method, call, deadlineMillis, signal)) as never;
         } catch (cause) {

@@ -47,7 +47,10 @@ export interface ClusterOptions extends Omit<ServerOptions, 'machine' | 'foregro
   readonly tls?: boolean;
   /** Further flags for `init`. */
   readonly initFlags?: readonly string[];
-  /** `true` puts a relay in front of each scribe, so that workers can be cut off. `all` also relays each worker. */
+  /**
+   * `true` puts a relay in front of each scribe, so that workers can be cut off from the scribes. `'all'` also puts a
+   * relay in front of each worker.
+   */
   readonly relayed?: boolean | 'all';
   /** The delay and bandwidth of the relays. */
   readonly speed?: LinkSpeed;
@@ -55,7 +58,10 @@ export interface ClusterOptions extends Omit<ServerOptions, 'machine' | 'foregro
   readonly lazyDisk?: boolean;
 }
 
-/** How long disks hang before a power cut. A server that acknowledges without an fsync does so often in this time. */
+/**
+ * How long disks hang before a power cut. A faulty server that acknowledges writes without waiting for the fsync will
+ * acknowledge many writes in this time, and the power cut then loses them.
+ */
 const STALL_MILLIS = 250;
 
 type Scratch = ReturnType<typeof scratchDirectory>;
@@ -161,7 +167,7 @@ export class Cluster extends LocalCluster {
     return directory;
   }
 
-  /** How many scribes were started on a blank directory. */
+  /** How many times `startNonVoter` has started a scribe on a blank directory. */
   get nonVoters(): number {
     return this.#nonVoters;
   }
@@ -192,7 +198,7 @@ export class Cluster extends LocalCluster {
     return place;
   }
 
-  /** Gives a scribe a blank disk, as an operator would do it. */
+  /** Replaces a scribe's disk with a blank one, by the same steps that an operator would take. */
   async replaceDisk(id: string): Promise<void> {
     await this.process(id).killHard();
     await this.startNonVoter(id, id);
@@ -210,16 +216,16 @@ export class Cluster extends LocalCluster {
   }
 
   /**
-   * Blocks the traffic between the worker `id` and the scribes until `heal`, in one or both directions. The connections
-   * stay open. Needs the option `relayed`.
+   * Blocks the traffic between the worker `id` and the scribes, in one or both directions, until `heal` is called. The
+   * connections stay open. Needs the option `relayed`.
    */
   cutOff(id: string, cut: Cut = 'both'): void {
     for (const relay of this.#relays.values()) relay.cutOff([this.process(id).pid], cut);
   }
 
   /**
-   * Partitions the network until `heal`: the servers in `side` cannot reach the other servers. The connections stay
-   * open, and clients reach both sides. Needs `relayed: 'all'`.
+   * Partitions the network until `heal` is called: the servers in `side` cannot reach the other servers. The
+   * connections stay open, and clients reach both sides. Needs `relayed: 'all'`.
    */
   split(side: readonly string[]): void {
     const everybody = [...this.scribes, ...this.workers].map(({ id }) => ({ id, pid: this.process(id).pid }));
@@ -234,7 +240,7 @@ export class Cluster extends LocalCluster {
     }
   }
 
-  /** Limits all relays to this delay and bandwidth, until `heal`. */
+  /** Gives all relays this delay and bandwidth, until `heal` is called. */
   slowDown(speed: LinkSpeed): void {
     for (const relay of this.#allRelays()) relay.slowDown(speed);
   }

@@ -1,4 +1,4 @@
-/** Runs a command to completion, and collects its output and its exit code. */
+/** Runs a program to completion and collects its output and exit code, for tests and for the stress tool. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { environment, PROGRAM } from './server-process.ts';

@@ -4,12 +4,12 @@
  * memory until an fsync, and can discard the unsynced data on command. Synced data goes to a directory of the real
  * disk. Only data can be lost: creating, renaming and truncating a file take effect at once.
  *
- * lazy-disk.ts runs this program as a child process. It answers one request at a time.
+ * lazy-disk.ts runs this program as a child process. The program answers one FUSE request at a time.
  *
  *   node lazy-disk-server.js MOUNTPOINT DIRECTORY
  *
- * The program prints a line when it is ready, and exits when it is unmounted. It takes commands that are written to
- * the file `.control` of the mount. In these examples, `a` is a top-level directory, whose files the command affects:
+ * The program prints a line when it is ready, and exits when it is unmounted. To inject a fault, write a command to the
+ * file `.control` of the mount. In these examples, the command affects the files in the top-level directory `a`:
  *
  *   a off 0.5   cuts the power: half of the unsynced sectors survive, and nothing can be read or written
  *   a frozen    no fsync completes
@@ -75,7 +75,7 @@ interface File {
   descriptor: number | null;
 }
 
-/** The files by node number, by which FUSE identifies them. `numbers` maps each path to its node number. */
+/** The files by node number, which is how FUSE identifies a file. `numbers` maps each path to its node number. */
 const files = new Map<bigint, File>([[ROOT, { path: '', unsynced: [], descriptor: null }]]);
 const numbers = new Map<string, bigint>([['', ROOT]]);
 let nextNumber = 2n;
@@ -206,7 +206,7 @@ function lose(file: File, share: number): void {
   file.unsynced = [];
 }
 
-/** Returns the answer to an fsync, or null if it has to wait. */
+/** Returns 0 or a negated errno for an fsync. Returns null if the file is frozen; `obey` then replies later. */
 function trySync(file: File, unique: bigint): number | null {
   const condition = conditionOf(file);
   if (condition === 'off') return IO_ERROR;

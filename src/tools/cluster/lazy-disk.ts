@@ -1,6 +1,7 @@
 /**
  * Mounts and controls a "lazy disk": a file system that keeps writes in memory until they are synced. It can simulate
- * power loss, and can be slow, frozen, full or lying. lazy-disk-server.ts implements it, in a child process.
+ * power loss and the faults in `DiskCondition`, and can be slowed down. lazy-disk-server.ts implements it, in a child
+ * process.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -19,12 +20,12 @@ export type DiskCondition = 'good' | 'frozen' | 'full' | 'lying';
 /** Returns the reason why this process cannot mount a lazy disk, or null if it can. */
 export function noLazyDisk(): string | null {
   if (process.getuid?.() !== 0)
-    return 'it mounts a file system: run it as root, or after `unshare --user --map-root-user --mount`';
+    return 'mounting a file system requires root; run as root, or inside `unshare --user --map-root-user --mount`';
   try {
     accessSync('/dev/fuse', constants.R_OK | constants.W_OK);
     return null;
   } catch {
-    return 'there is no /dev/fuse here';
+    return '/dev/fuse is missing or not accessible';
   }
 }
 
@@ -66,8 +67,8 @@ export class LazyDisk {
   }
 
   /**
-   * Discards the unsynced writes in the top-level directory `below`, except for the fraction `share` of their sectors.
-   * Reads and writes there fail until the next `setCondition`.
+   * Simulates a power cut for the top-level directory `below`. Of the sectors with unsynced writes, the fraction
+   * `share` keeps those writes, and the rest lose them. Reads and writes there fail until the next `setCondition`.
    */
   cutPower(below: string, share: number): void {
     this.#command(`${below} off ${share}`);

@@ -1,6 +1,7 @@
 /**
- * A cluster on this machine, with one process for each scribe and each worker. A server keeps its ports and its
- * directory across restarts. A server that dies is not restarted automatically, so that its failure can be observed.
+ * A cluster on this machine, with one process for each scribe and each worker. `scriptorium dev`, benchmarks and stress
+ * tests use it. A server keeps its ports and its directory across restarts. A server that dies is not restarted
+ * automatically, so that its failure can be observed.
  */
 
 import { existsSync } from 'node:fs';
@@ -22,7 +23,7 @@ interface LocalServer {
   readonly address: string;
   /** `host:port` of the admin server, optionally with a path. Appending /status gives the URL of the status. */
   readonly admin: string;
-  /** Where the server listens if a relay has taken `address`. Default: the server listens at `address`. */
+  /** Where the server really listens if a test's TCP relay listens at `address`. Default: `address`. */
   readonly behind?: string;
 }
 
@@ -32,9 +33,9 @@ export interface LocalScribe extends LocalServer {
 }
 
 export interface LocalWorker extends LocalServer {
-  /** `host:port` for Redis clients. Nobody listens there if the workers have a `machine`. */
+  /** `host:port` for Redis clients. The port is not opened if `ServerOptions.machine` is set. */
   readonly redis: string;
-  /** `host:port` for Durable Streams. Nobody listens there unless the cluster `hasHttpPorts`. */
+  /** `host:port` for Durable Streams. The port is opened only if `LocalCluster.hasHttpPorts` is true. */
   readonly http: string;
   /** `host:port` at which the worker answers like a Redis Sentinel. Set only if the worker runs an engine. */
   readonly sentinel?: string;
@@ -51,7 +52,7 @@ export interface ServerOptions extends Pick<ProcessOptions, 'program' | 'descrip
   readonly workerFlags?: readonly string[];
   /** Further flags for the worker with this id. */
   flagsOf?(id: string): readonly string[];
-  /** Flags for Node itself in every server, and in every worker. */
+  /** Flags for the Node.js executable: of every server, and of workers only. */
   readonly nodeFlags?: readonly string[];
   readonly workerNodeFlags?: readonly string[];
   /** The output of each server is appended to `NAME.log` in this directory. */
@@ -107,7 +108,7 @@ export class LocalCluster {
     );
   }
 
-  /** Starts the scribes, and then these workers. */
+  /** Starts all scribes, and then the given workers. */
   async startAll(workers = this.workers): Promise<void> {
     await allEnded(this.scribes.map(({ id }) => this.startScribe(id)));
     await this.startWorkers(workers);
@@ -203,7 +204,7 @@ const HOST = '127.0.0.1';
 const DEFAULT_BASE_PORT = 7100;
 const DEFAULT_SCRIBES = 3;
 const FIRST_WORKER_PORT = 20;
-/** Each worker has a block of PORT_STEP ports. One port of each block is the admin port of a scribe. */
+/** Each worker has a range of PORT_STEP ports. One port in the nth range is the admin port of the nth scribe. */
 const FIRST_SCRIBE_ADMIN_PORT = 25;
 const PORT_STEP = 10;
 export const MAX_LOCAL_WORKERS = 16;

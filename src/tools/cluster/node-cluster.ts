@@ -59,7 +59,7 @@ export class NodeCluster extends Cluster {
     this.clusterId = (await readClusterFile(this.clusterFile)).clusterId;
   }
 
-  /** Starts the node, unless it runs or is starting. */
+  /** Starts the node, unless it is already running or starting. */
   override async startScribe(id: string): Promise<void> {
     if (!this.isRunning(id) && !this.#starting.has(id))
       this.#starting.set(

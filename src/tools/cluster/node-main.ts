@@ -1,6 +1,7 @@
 /**
- * An application that embeds a node, and forwards HTTP requests from `scriptorium stress` to the node. node-cluster.ts
- * starts it, with its options as JSON in the first argument. It has no authentication, so it listens on loopback only.
+ * A test application for `scriptorium stress`. It embeds a node, and forwards HTTP requests to that node.
+ * node-cluster.ts starts this program, and passes the options as JSON in the first argument. The HTTP server has no
+ * authentication, so it listens on loopback only.
  */
 import { readFileSync, writeSync } from 'node:fs';
 import { createServer, type IncomingMessage } from 'node:http';

@@ -2,8 +2,8 @@
  * Redirects a server's outgoing connections to other ports. Node loads this module with `--import`, before the
  * server's program. A query such as `?7101=8101&7102=8102` maps the ports, and connections to any other port fail.
  *
- * The log of a copied cluster names the addresses of the original. With this module the copy can run beside the
- * original without reaching it, and without the root privileges that a network namespace would need.
+ * The stress test uses this to run a copy of a cluster. The copy's log still names the addresses of the original. With
+ * this module the copy cannot reach the original. A network namespace would do the same, but needs root privileges.
  */
 import { syncBuiltinESMExports } from 'node:module';
 import net from 'node:net';

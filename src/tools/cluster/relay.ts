@@ -3,7 +3,8 @@
  * During a cut the relay holds bytes back, in one direction or both, and the connections stay open. When the cut is
  * healed, the bytes arrive late. The relay can also add delay and limit bandwidth.
  *
- * All connections come from loopback, so the relay asks the kernel which process owns each (socket-owners.ts).
+ * All connections come from loopback, so their addresses do not identify the process. The relay asks the kernel which
+ * process owns each connection (socket-owners.ts).
  */
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
@@ -13,7 +14,7 @@ import { type LinkSpeed, Wire } from './wire.ts';
 /** Which traffic a cut blocks: both directions, only bytes to the server, or only bytes from the server. */
 export type Cut = 'both' | 'to-server' | 'from-server';
 
-/** One relayed connection. `near` is the socket to the caller, and `far` the socket to the server. */
+/** One relayed connection. `near` is the socket to the process that connected, and `far` the socket to the server. */
 interface RelayedConnection {
   readonly near: Socket;
   readonly far: Socket;

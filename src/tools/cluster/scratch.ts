@@ -10,7 +10,7 @@ const isRealDisk = (path: string): boolean => statfsSync(path).type !== TMPFS_MA
 /** Creates a temporary directory. `remove` deletes the directory with its contents. */
 export function scratchDirectory(): { readonly path: string; remove(): void } {
   const parent = [tmpdir(), '/var/tmp', process.cwd()].find(isRealDisk);
-  if (parent === undefined) throw new Error('no temporary directory on a real disk; set TMPDIR to one');
+  if (parent === undefined) throw new Error('found no temporary directory outside tmpfs; set TMPDIR to one on a disk');
   const path = mkdtempSync(join(parent, 'scriptorium-e2e-'));
   return { path, remove: () => rmSync(path, { recursive: true, force: true }) };
 }

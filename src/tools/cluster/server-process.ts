@@ -1,6 +1,7 @@
 /**
- * One scribe or worker as a child process, started through its command line. The child exits when its IPC channel
- * closes, so it never outlives this process, even after kill -9. It prints to a file, so a slow parent never blocks it.
+ * Runs one scribe or worker as a child process, through the `scriptorium` command line. The child exits when its IPC
+ * channel closes, so it never outlives this process, even after kill -9. The child's output goes to a file, so a slow
+ * parent never blocks the child.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
@@ -28,8 +29,8 @@ export interface ProcessOptions {
   /** A command prefix that execs the server in another environment, such as a network namespace. */
   readonly within?: readonly string[];
   /**
-   * If true, the server shares the caller's terminal, and the caller must stop the server, also after a signal.
-   * Otherwise the server is killed when this process exits, even if the server hangs.
+   * If true, the server shares the caller's terminal, and the caller must stop the server, even when interrupted by a
+   * signal. If false, the server is killed when this process exits, even if the server hangs.
    */
   readonly foreground?: boolean | undefined;
 }
@@ -48,8 +49,8 @@ process.on('exit', () => {
 });
 
 /**
- * Turns SIGINT and SIGTERM into `process.exit`, unless they have handlers already. The `exit` listeners then kill the
- * servers and unmount their disks. A second signal does not interrupt that cleanup.
+ * Makes SIGINT and SIGTERM call `process.exit`, unless they have handlers already. The process's `exit` listeners then
+ * kill the servers and unmount their lazy disks. A second signal does not interrupt that cleanup.
  */
 export function endOnSignals(): void {
   for (const signal of ['SIGINT', 'SIGTERM'] as const)
@@ -64,7 +65,7 @@ export class ServerProcess {
   readonly exited: Promise<Exit>;
   readonly #child: ChildProcess;
   readonly #log: number;
-  /** Bytes that earlier processes wrote to the log. */
+  /** The size of the log file before this server started. `output` skips those bytes. */
   readonly #logStart: number;
   /** The output at the time when the process exited. Null while the process runs. */
   #lastOutput: string | null = null;
@@ -154,11 +155,14 @@ function openUnnamedFile(): number {
   return file;
 }
 
-/** Converts the last line of a failed child, `scriptorium: CODE: message`, to an error with the same code. */
+/**
+ * Returns the error for a child that exited before it was ready. If the child's last line of output has the form
+ * `scriptorium: CODE: message`, the error has that code. Otherwise it is IO_ERROR.
+ */
 export function startFailure(name: string | undefined, exit: Exit, output: string, logFile?: string): ScriptoriumError {
   const [, code = '', reason] = /^scriptorium: ([A-Z_]+): (.*)$/.exec(output.trimEnd().split('\n').at(-1)!) ?? [];
   if (Object.hasOwn(ERRORS, code)) return new ScriptoriumError(code as ErrorCode, `${name}: ${reason}`);
   const end = exit.code ?? exit.signal ?? 'an error';
   const more = logFile === undefined ? `it printed:\n${output}` : `see ${logFile}`;
-  return new ScriptoriumError('IO_ERROR', `${name}: ended with ${end} before it was ready; ${more}`);
+  return new ScriptoriumError('IO_ERROR', `${name}: exited with ${end} before it was ready; ${more}`);
 }

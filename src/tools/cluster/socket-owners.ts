@@ -1,4 +1,7 @@
-/** Finds out from /proc which process owns a TCP connection. Relays use this to cut off chosen processes. */
+/**
+ * Finds out from /proc which process owns a TCP connection. The relays (TCP proxies) of a test cluster use this to cut
+ * off chosen processes.
+ */
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 
 /** Process ids by local TCP port. */
@@ -27,7 +30,7 @@ function socketsOf(pid: number): string[] {
   }
 }
 
-/** Returns the target of a descriptor's link, or an empty string if the descriptor has been closed meanwhile. */
+/** Returns the target of a file descriptor's symlink in /proc, or an empty string if the descriptor is now closed. */
 function targetOf(link: string): string {
   try {
     return readlinkSync(link);

@@ -6,7 +6,10 @@ const FIRST_PAUSE_MILLIS = 10;
 const MAX_PAUSE_MILLIS = 100;
 const TIMEOUT_MILLIS = 60_000;
 
-/** Calls `ask` until its result is not undefined, and returns that result. On timeout, the error names `what`. */
+/**
+ * Calls `ask` until its result is not undefined, and returns that result. `what` describes the awaited condition, for
+ * the error that is thrown on timeout.
+ */
 export async function until<T>(
   what: string,
   ask: () => Promise<T | undefined> | T | undefined,
@@ -16,7 +19,7 @@ export async function until<T>(
   for (let millis = FIRST_PAUSE_MILLIS; ; millis = Math.min(MAX_PAUSE_MILLIS, 1.25 * millis)) {
     const answer = await ask();
     if (answer !== undefined) return answer;
-    if (performance.now() > deadline) throw new Error(`waited ${timeoutMillis / 1000} s in vain for ${what}`);
+    if (performance.now() > deadline) throw new Error(`timed out after ${timeoutMillis / 1000} s waiting for ${what}`);
     await pause(millis);
   }
 }

@@ -15,7 +15,7 @@ export interface LinkSpeed {
 export class Wire extends Transform {
   speed: LinkSpeed;
   readonly #underWay: { readonly piece: Buffer; readonly due: number }[] = [];
-  /** The time at which the bandwidth limit has let out all bytes accepted so far. It does not include the delay. */
+  /** The time at which the last accepted byte will have been sent, given the bandwidth limit. Excludes the delay. */
   #sentBy = 0;
   #held = false;
   /** Asks the sender for the next piece. Set while the wire is held, and called on release. */

@@ -11,7 +11,8 @@ const TIMEOUT_MILLIS = 4000;
 
 /**
  * Connects to another host's test listener. Resolves to null if the listener sends `greeting`, and otherwise to the
- * reason for the failure. The greeting identifies the host, because unrelated machines may share a private address.
+ * reason for the failure. The greeting proves that the right host answered: an unrelated computer on another private
+ * network may have the same address.
  */
 function whyNotReached({ host, port, greeting }: Target): Promise<string | null> {
   return new Promise((resolve) => {

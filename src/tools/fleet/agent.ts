@@ -2,7 +2,7 @@
  * Runs checks and other requests ("questions") on a host of a fleet, because the operator's machine may not be able to
  * reach the cluster's ports. `ask` starts the program in agent-main.ts on the host over ssh, and parses its answer.
  *
- * The host may run another version of that program. So add new questions, but never change an existing one.
+ * The host may run another version of that program, so you may add questions but must never change an existing one.
  */
 import { ScriptoriumError } from '../../base/errors.ts';
 import type { Restored } from '../../ops/operator/archive/restore.ts';
@@ -32,7 +32,7 @@ export interface Questions {
   contents(question: { readonly workers: readonly string[] }): Promise<string | null>;
   /** Returns why a new, empty cluster must not use the archive at `url`, or null if it may. */
   emptyStart(question: { readonly url: string; readonly confirmed: readonly string[] }): Promise<string | null>;
-  /** Creates this host's scribe from an archive. Meanwhile prints lines that begin with `progress`. */
+  /** Creates this host's scribe from an archive. While it works, it prints lines that begin with `progress`. */
   restore(question: {
     readonly url: string;
     readonly keyFile: string | undefined;
@@ -51,6 +51,6 @@ export async function ask<Name extends keyof Questions>(
   const program = ['package/node', 'package/dist/src/tools/fleet/agent-main.js', name, JSON.stringify(question)];
   const printed = outputOf(`run the check "${name}"`, await host.program(program, options));
   const answer = /^answer (.*)$/m.exec(printed)?.[1];
-  if (answer === undefined) throw new ScriptoriumError('IO_ERROR', `the check "${name}" has given no answer`);
+  if (answer === undefined) throw new ScriptoriumError('IO_ERROR', `the check "${name}" printed no answer`);
   return JSON.parse(answer);
 }

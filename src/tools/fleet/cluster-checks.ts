@@ -26,7 +26,11 @@ async function contactsWith(workers: readonly string[]): Promise<Contacts> {
 /** Waits until the scribe at `address` answers a status request. Rejects after 30 seconds. */
 export async function untilAnswers(address: string): Promise<null> {
   const access = await contactsWith([]);
-  await until(`an answer of ${address}`, async () => (await scribeStatus(address, access)) ?? undefined, START_MILLIS);
+  await until(
+    `an answer from ${address}`,
+    async () => (await scribeStatus(address, access)) ?? undefined,
+    START_MILLIS,
+  );
   return null;
 }
 

@@ -1,8 +1,9 @@
 /**
  * Implements `fleet down`, which removes a fleet's servers and files from all hosts.
  *
- * It must never touch anything that does not belong to the fleet. So it removes a folder only if the folder has the
- * fleet's marker file or is empty, and kills a process only if its environment has PROCESS_MARK with the fleet's id.
+ * The command must never touch anything that does not belong to the fleet. So it removes a folder only if the folder
+ * has the fleet's marker file or is empty. It kills a process only if the process's environment variable PROCESS_MARK
+ * holds the fleet's id.
  */
 import { rm, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -18,11 +19,11 @@ import { unitNameOf, unitPathOf } from './supervision.ts';
 
 /**
  * Returns shell code that runs the scripts in the host's `undo` folder, which reverse faults that `stress` injected.
- * If a script fails, the removal stops, because the script is the only record of the fault that remains.
+ * If a script fails, the removal stops. Going on would delete the script, which is the only record of its fault.
  */
 const undoFaults = (host: Host): string => sh`for script in ${host.path('undo')}/*; do
     [ ! -f "$script" ] || sh "$script" ${FOR_REMOVAL} </dev/null || [ ! -f "$script" ] ||
-      { echo "$script fails: undo that fault by hand, and delete the script" >&2; exit 1; }
+      { echo "$script failed: undo that fault by hand, then delete the script" >&2; exit 1; }
   done`;
 
 const removeUnits = (fleet: Fleet, host: Host): readonly string[] =>
@@ -36,37 +37,41 @@ const removeUnits = (fleet: Fleet, host: Host): readonly string[] =>
   });
 
 /**
- * Returns shell code that kills all processes of the fleet. No data is kept, so they need no orderly stop.
+ * Returns shell code that kills all processes of the fleet. Their data is about to be deleted, so SIGKILL does no harm.
  *
- * The variable's name and value are quoted separately, so that the text `NAME=value` never appears in the script.
- * `sudo` copies the script into the environment, where the search would otherwise match the script's own process.
+ * The script finds the processes by searching their environments for `NAME=value`. `sudo` copies the script's text into
+ * the environment, so the script could match its own process. To prevent that, NAME and value are quoted separately.
  */
 const endProcesses = ({ file }: Fleet): string => sh`unset ${PROCESS_MARK}; tenths=0
   while marked=$(grep -ls ${PROCESS_MARK}=${file.fleetId} /proc/[0-9]*/environ | cut -d / -f 3); [ -n "$marked" ]; do
     kill -KILL $marked 2>/dev/null || true
-    tenths=$((tenths + 1)); [ $tenths != 300 ] || { echo processes $marked do not end >&2; exit 1; }
+    tenths=$((tenths + 1)); [ $tenths != 300 ] || { echo processes $marked did not exit after SIGKILL >&2; exit 1; }
     sleep 0.1
   done`;
 
-/** Returns shell code that removes the folder. The marker file goes last, so an interrupted removal can be repeated. */
+/**
+ * Returns shell code that removes the fleet's folder. The marker file is deleted last, so that an interrupted removal
+ * can be repeated.
+ */
 const removeFolder = (fleet: Fleet, host: Host): string => sh`if [ -d ${host.root} ]; then
     find ${host.root} -mindepth 1 -maxdepth 1 ! -name FLEET -exec rm -rf {} +
     rm -f ${markerOf(fleet, host).path}; rmdir ${host.root}
   fi`;
 
 /**
- * Returns shell code that fails if a server has ever run on the host. The phase `preparing` in `fleet.json` does not
- * rule that out: the file may be an old copy, or another `fleet up` may have gone further.
+ * Returns shell code that fails if a server has ever run on the host. A fleet in the phase `preparing` should have no
+ * data, and is removed without --yes. But `fleet.json` may be an old copy, or another `fleet up` may have started the
+ * servers, so the host itself is checked.
  */
 const refuseIfUsed = (host: Host): string => sh`for record in ${host.path('run')}/*.process; do
-    [ ! -L "$record" ] || { echo 'servers have run there, so "fleet down" needs --yes' >&2; exit 1; }
+    [ ! -L "$record" ] || { echo 'servers have run on this host, so "fleet down" needs --yes' >&2; exit 1; }
   done`;
 
 /** Removes the fleet's processes, systemd units and folder from one host. Returns false if it had no folder there. */
 export async function clearHost(fleet: Fleet, host: Host): Promise<boolean> {
   const trySudo = '[ "$(id -u)" = 0 ] || sudo -n echo has sudo 2>/dev/null || true';
   const asRoot = (await host.must('reach the host', trySudo)).includes('has sudo');
-  const refusal = sh`{ echo ${`${host.root} lacks the marker of this host, and was left alone`} >&2; exit 1; }`;
+  const refusal = sh`{ echo ${`${host.root} lacks the marker of this host, so it was not removed`} >&2; exit 1; }`;
   const steps = [
     `folder=$(${folderState(fleet, host)}); echo "folder $folder"`,
     `[ "$folder" != foreign ] || ${refusal}`,
@@ -103,7 +108,7 @@ async function dataAtStake(fleet: Fleet): Promise<string | null> {
       if (!isScriptoriumError(error)) throw error;
       failure = `${host.name}: ${error.message}`;
     }
-  return `the cluster does not tell whether it holds data (${failure})`;
+  return `cannot determine whether the cluster holds data (${failure})`;
 }
 
 /** Removes the fleet. Unless `destroysData` is true, rejects with NOT_EMPTY if the cluster may hold user data. */
@@ -112,11 +117,11 @@ export async function fleetDown(fleet: Fleet, destroysData: boolean, progress: P
   if (atStake !== null)
     throw new ScriptoriumError(
       'NOT_EMPTY',
-      `${atStake}. Nothing was removed; \`snapshot export\` makes a backup, and --yes destroys the data`,
+      `${atStake}. Nothing was removed; run \`snapshot export\` to make a backup, and add --yes to destroy the data`,
     );
   if (destroysData || fleet.file.phase === 'formed') await fleet.save('removing');
   await removeFleet(fleet, progress).catch((error: unknown) => {
-    const remedy = `run \`fleet down\` again, or delete ${fleet.home} if that host is gone for ever`;
+    const remedy = `run \`fleet down\` again, or delete ${fleet.home} if that host is permanently gone`;
     throw withOutcome(error, `The other hosts are clean; ${remedy}`);
   });
 }

@@ -42,13 +42,16 @@ export interface FleetFile {
   /** The URL of the archive from which the cluster is restored. Absent if the cluster starts empty. */
   readonly from?: string;
   /**
-   * Whether the restored cluster starts with the expiry of named logs and the timers of a typed machine paused
-   * (`--hold`).
+   * Whether the restored cluster starts on hold (`--hold`): no record of a named log expires, and no timer of a typed
+   * machine fires, until an operator releases the hold.
    */
   readonly hold?: boolean;
   /** The zone of each host, in the order of `hosts`. */
   readonly zones?: readonly string[];
-  /** Extra flags of the workers, with their values. Paths are relative to the fleet's folder. `--http` is a port. */
+  /**
+   * Extra flags of the workers, with their values. Paths are relative to the fleet's folder. The value of `--http` is
+   * only a port number, without a host.
+   */
   readonly workerFlags?: Readonly<Record<string, string>>;
   readonly hosts: readonly HostEntry[];
 }
@@ -83,7 +86,7 @@ export async function readFleetFile(home: string): Promise<FleetFile | null> {
   const path = fleetFileIn(home);
   try {
     const file = JSON.parse(await readFile(path, 'utf8')) as FleetFile;
-    if (file.schema !== 1) throw new Error(`its schema is ${file.schema}, this build reads 1`);
+    if (file.schema !== 1) throw new Error(`its schema is ${file.schema}, but this build reads only schema 1`);
     if (!isWellFormed(file)) throw new Error('a field is missing or malformed');
     return file;
   } catch (cause) {

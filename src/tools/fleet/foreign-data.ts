@@ -1,5 +1,6 @@
 /**
- * Checks whether a cluster's key-value store holds user data, before a command does something that could destroy it.
+ * Checks whether a cluster's key-value store holds user data, before a command-line tool does something that could
+ * destroy that data.
  * Keys that `scriptorium stress` left behind do not count as user data.
  */
 
@@ -11,8 +12,8 @@ const KEY_OF_STRESS = /^[a-z]+:stress-[0-9a-f]{16}:/;
 const SHOWN_CHARACTERS = 60;
 
 /**
- * Resolves to a phrase for error messages that names a key of the user's, or to null if there is no such key.
- * `tls` is the directory with the certificates.
+ * Looks for a key that belongs to the user. Resolves with a phrase that names the key, for use in an error message, or
+ * with null if there is no such key. `tls` is the directory with the certificates.
  */
 export async function foreignData(workers: readonly string[], tls: string | undefined): Promise<string | null> {
   await using client = await Client.connect({ workers, tls });
@@ -20,7 +21,7 @@ export async function foreignData(workers: readonly string[], tls: string | unde
     const { start, keys } = decodeKeyPage(await client.read(encodeKeysQuery(end)));
     const foreign = keys.find((key) => !KEY_OF_STRESS.test(key));
     if (foreign !== undefined)
-      return `somebody's data, such as the key ${JSON.stringify(Buffer.from(foreign, 'latin1').toString().slice(0, SHOWN_CHARACTERS))}`;
+      return `user data, such as the key ${JSON.stringify(Buffer.from(foreign, 'latin1').toString().slice(0, SHOWN_CHARACTERS))}`;
     end = start;
   }
   return null;

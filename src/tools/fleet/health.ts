@@ -39,7 +39,7 @@ export async function assertRunning(fleet: Fleet): Promise<void> {
     if (ended === undefined) return;
     // Skip the lines of a stack trace. After a crash, the cause is printed above the trace.
     const { stdout } = await host.run(sh`tail -n 50 ${filesOf(ended).log} | grep -Ev '^( |}|Node.js v|$)' | tail -n 1`);
-    const why = `${ended.role} ${ended.id} does not run, and its log ends with: ${lastLines(stdout)}`;
+    const why = `${ended.role} ${ended.id} is not running, and its log ends with: ${lastLines(stdout)}`;
     throw new ScriptoriumError('UNREACHABLE', why);
   });
 }
@@ -51,7 +51,7 @@ export async function assertRunning(fleet: Fleet): Promise<void> {
 export const whyNotHealthy = (fleet: Fleet, host: Host): Promise<string | null> =>
   ask(host, 'health', { workers: workersOf(fleet), waitMillis: ROUND_MILLIS });
 
-/** Waits until the cluster is healthy. Rejects as soon as a server is found not to run, or after three minutes. */
+/** Waits until the cluster is healthy. Rejects as soon as any server is not running, or after three minutes. */
 export async function untilHealthy(fleet: Fleet, host: Host, progress: Progress): Promise<void> {
   const end = performance.now() + TIMEOUT_MILLIS;
   for (;;) {

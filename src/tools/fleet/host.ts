@@ -16,8 +16,8 @@ import { type Finished, type SessionOptions, SSH_FAILED, Ssh } from './ssh.ts';
 export const PROCESS_MARK = 'FLEET_OF_SCRIPTORIUM';
 
 /**
- * The scripts in a host's `undo` folder reverse injected faults. `fleet down` passes them this argument, which means
- * that they need not restart any server. A restart may be impossible, and the servers are about to be removed.
+ * The scripts in a host's `undo` folder reverse faults that `stress` injected. `fleet down` passes them this argument,
+ * which tells them not to restart any server. A restart may be impossible, and the servers are about to be removed.
  */
 export const FOR_REMOVAL = 'for-removal';
 
@@ -67,8 +67,8 @@ export class Host {
   }
 
   /**
-   * Runs a shell script on the host. A failure does not reject: the exit code is 255 if `ssh` fails or times out. The
-   * script keeps running on the host if the connection breaks.
+   * Runs a shell script on the host, and resolves with its exit code and output even if it fails. The exit code is 255
+   * if `ssh` fails or times out. The script keeps running on the host if the connection breaks.
    */
   run(script: string, { input, asRoot = false, timeoutMillis = TIMEOUT_MILLIS }: RunOptions = {}): Promise<Finished> {
     const marked = this.#marked(script);
@@ -79,19 +79,19 @@ export class Host {
   }
 
   /**
-   * Runs a script that must succeed, and returns its output. The script stops at the first command that fails. The
-   * error then says "cannot" followed by `what`.
+   * Runs a script that must succeed, and returns its output. The script stops at the first command that fails, and the
+   * call then rejects with the message "cannot `what`: …".
    */
   async must(what: string, script: string, options?: RunOptions): Promise<string> {
     return outputOf(what, await this.run(`set -e; umask 077\n${script}`, options));
   }
 
-  /** Runs the installed `scriptorium` command with these arguments, in the way that `program` does. */
+  /** Runs the installed `scriptorium` command with these arguments. See the method `program`. */
   scriptorium(args: readonly string[], options: ProgramOptions = {}): Promise<Finished> {
     return this.program([this.path('package', 'node'), this.path('package', PROGRAM), ...args], options);
   }
 
-  /** Runs a program in `root`. The program gets SIGTERM when `signal` is aborted, or when the connection ends. */
+  /** Runs a program in the fleet's folder. The program gets SIGTERM when `signal` is aborted or the connection ends. */
   program(words: readonly string[], options: ProgramOptions = {}): Promise<Finished> {
     // A background watcher reads the session's input. When that input closes, the watcher kills the program.
     const script = sh`cd ${this.root} || exit 4
@@ -105,8 +105,8 @@ export class Host {
   }
 
   /**
-   * Prefixes a script with PROCESS_MARK, and with a check that no other user can modify `root`. Every script repeats
-   * the check, because owners and permissions can change at any time.
+   * Prefixes a script with commands that set the variable PROCESS_MARK, and check that no other user can modify the
+   * fleet's folder. Every script repeats the check, because owners and permissions can change at any time.
    */
   #marked(script: string): string {
     return `export ${PROCESS_MARK}=${sh`${this.#fleetId}`}\n${refuseUnsafePath(this.root)}\n${script}`;
@@ -134,7 +134,7 @@ export function outputOf(what: string, { code, stdout, stderr }: Finished, failu
   throw new ScriptoriumError(code === SSH_FAILED ? 'UNREACHABLE' : failure, `cannot ${what}: ${why}`);
 }
 
-/** Runs `work` for all hosts concurrently, and waits for all. If any fail, the error names each with its reason. */
+/** Runs `work` for all hosts concurrently, and waits for all. Rejects with an error that lists each failed host. */
 export async function onEach<T>(hosts: readonly Host[], work: (host: Host, at: number) => Promise<T>): Promise<T[]> {
   const results = await Promise.allSettled(hosts.map(work));
   const failures = results.flatMap((result, at) => {
@@ -146,7 +146,7 @@ export async function onEach<T>(hosts: readonly Host[], work: (host: Host, at: n
   return results.map((result) => (result as PromiseFulfilledResult<T>).value);
 }
 
-/** Appends `outcome` to a ScriptoriumError's message. It should say what state the fleet is in, and what to do. */
+/** Appends `outcome` to a ScriptoriumError's message. `outcome` should give the fleet's state, and what to do next. */
 export const withOutcome = (error: unknown, outcome: string): unknown =>
   isScriptoriumError(error)
     ? new ScriptoriumError(error.code, `${error.message}. ${outcome}`, { cause: error })

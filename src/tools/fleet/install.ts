@@ -31,8 +31,8 @@ export async function makeFolder(fleet: Fleet, host: Host): Promise<void> {
     sh`if [ -w ${fleet.file.directory} ]; then mkdir -p ${root}
       else sudo -n install -d -m 700 -o "$(id -u)" -g "$(id -g)" ${root}; fi`,
   );
-  // Use a second script, because each script first checks the folder's owner. Another user may have created the folder
-  // just before our `mkdir`.
+  // Write the marker in a separate script. Each script begins by checking who owns the folder, and that check must be
+  // repeated now, because another user may have created the folder just before our `mkdir`.
   await host.must(`mark ${root}`, sh`echo ${text} > ${path}`);
 }
 
@@ -47,7 +47,7 @@ async function provideNode(host: Host, { node }: HostFacts, progress: Progress):
   const path = host.path(`node-${process.versions.node}`);
   if (await isThere(host, path)) return path;
   const input = await compressedNode();
-  progress(host, `bringing Node ${process.versions.node} (${formatBytes(input.length)})`);
+  progress(host, `uploading Node ${process.versions.node} (${formatBytes(input.length)})`);
   const script = sh`new=${path}.$$.new; gzip -dc > "$new"; chmod 700 "$new"; mv -f "$new" ${path}`;
   await host.must('store Node', script, { input, timeoutMillis: null });
   return path;
@@ -61,13 +61,13 @@ export async function bringRelease(host: Host, facts: HostFacts, release: Releas
   if (!hasS3() && (await isThere(host, host.path('package', 'node_modules', S3_SDK))))
     throw new ScriptoriumError(
       'BAD_OPTION',
-      `the host's current release can use buckets, and this one could not: ${MISSING_SDK}`,
+      `the host's current release supports S3 buckets, but the new release would not: ${MISSING_SDK}`,
     );
   const path = host.path('releases', release.name);
   if (!(await isThere(host, path))) {
     const node = await provideNode(host, facts, progress);
     const input = await release.compressed();
-    progress(host, `bringing scriptorium ${release.name} (${formatBytes(input.length)})`);
+    progress(host, `uploading scriptorium ${release.name} (${formatBytes(input.length)})`);
     const script = sh`new=${path}.$$.new; mkdir -p "$new"; tar -xzof - -C "$new"; ln -s ${node} "$new/node"`;
     const publish = sh`mv "$new" ${path}`;
     await host.must('store the package', [script, syncFolder(host), publish].join('\n'), {
@@ -76,7 +76,7 @@ export async function bringRelease(host: Host, facts: HostFacts, release: Releas
     });
   }
   const node = `${path}/node`;
-  const what = `run this package with ${facts.node === null ? 'a copy of this Node; install one there' : 'its Node'}`;
+  const what = `run this package with ${facts.node === null ? 'the uploaded Node (install Node on the host)' : "the host's Node"}`;
   outputOf(what, await host.run(sh`cd ${path} && ${node} -e ${LOAD_ADDON}`), 'NOT_BUILT');
   const checkSettings = sh`cd ${path} && for role in scribe worker; do
     ${node} ${PROGRAM} $role --print-config --config settings.toml || exit
@@ -84,7 +84,10 @@ export async function bringRelease(host: Host, facts: HostFacts, release: Releas
   outputOf('use the settings', await host.run(checkSettings), 'BAD_OPTION');
 }
 
-/** Returns shell code that switches a host to this release: its commands at once, its servers at their next start. */
+/**
+ * Returns shell code that switches a host to the release `name`. The host's `scriptorium` command switches immediately,
+ * and each server switches at its next start.
+ */
 export const useRelease = (fleet: Fleet, host: Host, name: string): string =>
   [
     sh`mkdir -p ${['run', 'logs', 'undo'].map((folder) => host.path(folder))}`,
@@ -118,7 +121,7 @@ export async function installUnits(fleet: Fleet, host: Host): Promise<void> {
   const steps = [
     'umask 022',
     ...servers.map((server) => putFile(unitPathOf(fleet, server), unitOf(server))),
-    sh`systemctl enable --quiet ${servers.map((server) => unitNameOf(fleet, server))}`, // it reloads the units too
+    sh`systemctl enable --quiet ${servers.map((server) => unitNameOf(fleet, server))}`, // `enable` also reloads units
   ];
-  await host.must('install the units of systemd', steps.join('\n'), { asRoot: true });
+  await host.must('install the systemd units', steps.join('\n'), { asRoot: true });
 }

@@ -114,37 +114,39 @@ const factsOf = (raw: RawFacts): HostFacts => ({
 type Defect = readonly [ErrorCode, string];
 
 function* defectsOfSystem(raw: RawFacts, { system, node }: HostFacts): Iterable<Defect> {
-  if (raw.kernel !== 'Linux') return yield ['NOT_BUILT', `it runs ${raw.kernel ?? 'no sh'}, and not Linux`];
-  if (raw.missing) yield ['NOT_BUILT', `it lacks the programs ${raw.missing.trim()}: install them`];
+  if (raw.kernel !== 'Linux') return yield ['NOT_BUILT', `it must run Linux, but runs ${raw.kernel ?? 'no sh'}`];
+  if (raw.missing) yield ['NOT_BUILT', `it does not have the programs ${raw.missing.trim()}: install them`];
   if (addonFor(system) === null)
-    yield ['NOT_BUILT', `this package has no journal for ${system}: use one that was packed with all binaries`];
+    yield ['NOT_BUILT', `this package has no journal for ${system}: use a package that includes all prebuilt binaries`];
   if (node === null && system !== ownSystem())
-    yield ['NOT_BUILT', `it is ${system}, and the Node here is for ${ownSystem()}: install Node 20.19 or later there`];
+    yield ['NOT_BUILT', `it is ${system}, but your Node is for ${ownSystem()}: install Node 20.19 or later on it`];
 }
 
 function* defectsOfDirectory({ file }: Fleet, host: Host, raw: RawFacts, facts: HostFacts): Iterable<Defect> {
   const { directory, port, phase } = file;
   if (raw.free === undefined) return yield ['BAD_OPTION', `it has no directory ${directory}: mount the disk there`];
-  if (raw.folder === 'foreign') yield ['NOT_EMPTY', `${host.root} lacks the marker of this host: move it away`];
+  if (raw.folder === 'foreign')
+    yield ['NOT_EMPTY', `${host.root} exists, but is not marked as this fleet's folder for this host: move it away`];
   if (facts.hasRun && phase === 'preparing')
     yield [
       'WRONG_IDENTITY',
-      'its scribe has run, but fleet.json says that no server has: use the newest copy of that file',
+      'its scribe has run before, but fleet.json says that no server was ever started: use the newest fleet.json',
     ];
   if (raw.folder !== 'none') return;
   if (raw.writable !== 'yes')
-    yield ['READ_ONLY', `${facts.user} may not write to ${directory}, and has no sudo without a password`];
+    yield ['READ_ONLY', `${facts.user} may not write to ${directory}, and cannot use sudo without a password`];
   else if (['tmpfs', 'ramfs'].includes(facts.fileSystem))
-    yield ['NO_DIRECT_IO', `${directory} is in memory (${facts.fileSystem}): name a disk with --dir`];
+    yield ['NO_DIRECT_IO', `${directory} is in memory (${facts.fileSystem}): choose a directory on a disk with --dir`];
   else if (raw.direct !== undefined) yield ['NO_DIRECT_IO', `a direct write to ${directory} fails (${raw.direct})`];
   if (facts.freeBytes < MIN_FREE_BYTES)
     yield [
       'NO_SPACE',
-      `${directory} has ${formatBytes(facts.freeBytes)} free of ${formatBytes(MIN_FREE_BYTES)} needed`,
+      `${directory} has ${formatBytes(facts.freeBytes)} free, but ${formatBytes(MIN_FREE_BYTES)} are needed`,
     ];
   const taken = (raw.ports ?? '').split(' ').map((hex) => Number.parseInt(hex, 16));
   for (const wanted of phase === 'preparing' ? [port, port + 1, Number(file.workerFlags?.['--http'] ?? 0)] : [])
-    if (taken.includes(wanted)) yield ['PORT_IN_USE', `its port ${wanted} is in use: see --port and --http-port`];
+    if (taken.includes(wanted))
+      yield ['PORT_IN_USE', `its port ${wanted} is in use: choose another with --port or --http-port`];
 }
 
 /** Returns the facts about a host. If the host cannot run the servers, rejects with an error that lists all reasons. */

@@ -54,7 +54,7 @@ const MODIFIED_SECONDS = 1_000_000_000;
 function headerOf({ path, content, isExecutable }: ArchivedFile): Buffer {
   const whole = Buffer.from(path);
   const split = whole.length <= NAME_BYTES ? -1 : whole.indexOf('/', whole.length - NAME_BYTES - 1);
-  if (whole.length - split - 1 > NAME_BYTES || split > PREFIX_BYTES) throw new Error(`too long for tar: ${path}`);
+  if (whole.length - split - 1 > NAME_BYTES || split > PREFIX_BYTES) throw new Error(`path too long for tar: ${path}`);
   const header = Buffer.alloc(BLOCK_BYTES);
   const octal = (value: number, offset: number, digits: number): number =>
     header.write(`${value.toString(8).padStart(digits, '0')}\0`, offset);
@@ -65,7 +65,7 @@ function headerOf({ path, content, isExecutable }: ArchivedFile): Buffer {
   octal(0, 116, 7); // group
   octal(content.length, 124, 11);
   octal(MODIFIED_SECONDS, 136, 11);
-  header.write('        0', 148); // blanks in place of the checksum, and the type of a plain file
+  header.write('        0', 148); // 8 spaces as a placeholder for the checksum, then type '0' for a regular file
   header.write('ustar\u000000', 257);
   const checksum = header.reduce((sum, byte) => sum + byte, 0);
   octal(checksum, 148, 6);
@@ -100,7 +100,7 @@ function dependenciesOf(directory: string): readonly (readonly [string, string])
     const found = candidates.find((path) => existsSync(join(path, 'package.json')));
     if (found !== undefined) return [[name, realpathSync(found)] as const];
     if (name in optional) return [];
-    throw new ScriptoriumError('NOT_BUILT', `${directory} needs the package ${name}: install this package again`);
+    throw new ScriptoriumError('NOT_BUILT', `${directory} needs the missing package ${name}; reinstall scriptorium`);
   });
 }
 
@@ -145,7 +145,10 @@ export interface Release {
   compressed(): Promise<Buffer>;
 }
 
-/** Returns a function that builds and caches the release for a system. It includes `settings.toml` from `home`. */
+/**
+ * Returns a function that builds and caches the release for a system, such as `linux-x64-glibc`. Each release includes
+ * the file `settings.toml` from the folder `home`.
+ */
 export function releasesFor(home: string): (system: string) => Release {
   const made = new Map<string, Release>();
   const settings = join(home, 'settings.toml');

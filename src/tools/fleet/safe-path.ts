@@ -18,17 +18,17 @@ const MAX_LINKS = 40;
  * rename our files. Parts of the path that do not exist yet count as safe.
  */
 export const refuseUnsafePath = (folder: string): string => sh`(
-  refuse() { printf "another user there could swap the fleet's scripts: %s\n" "$1" >&2; exit 1; }
+  refuse() { printf "another user of the host could replace the fleet's scripts: %s\n" "$1" >&2; exit 1; }
   me=$(id -u); links=0; at=/; rest=${folder}/
   while found=$(stat -c '%u 0%a' "$at" 2>/dev/null); do
     owner=\${found% *}; mode=\${found#* }
-    case $owner in (0|"$me"|"\${SUDO_UID-}") ;; (*) refuse "$at belongs to user $owner; use chown, or another --dir" ;; esac
+    case $owner in (0|"$me"|"\${SUDO_UID-}") ;; (*) refuse "$at belongs to user $owner; chown it, or use another --dir" ;; esac
     if [ -L "$at" ]; then
       links=$((links + 1)); [ $links -le ${MAX_LINKS} ] || refuse "$at is a loop of symbolic links"
       rest=$(readlink "$at")/$rest
       case $rest in (/*) at=/ ;; (*) at=\${at%/*} ;; esac
     elif [ $((mode & 022)) != 0 ] && { [ -z "$rest" ] || [ $((mode & 01000)) = 0 ]; }; then
-      refuse "others may write to $at; run chmod go-w on it"
+      refuse "others may write to $at; run 'chmod go-w' on it"
     fi
     [ -n "$rest" ] || break
     at=\${at%/}/\${rest%%/*}; rest=\${rest#*/}

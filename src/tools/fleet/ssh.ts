@@ -1,6 +1,6 @@
 /**
- * Runs scripts on one host with the system's `ssh`. It adds options such as timeouts and connection sharing only where
- * the user's ssh configuration does not set them.
+ * Runs scripts on one host of a fleet with the system's `ssh`. Options such as timeouts and connection sharing are
+ * added only if the user's ssh configuration does not set them.
  */
 
 import { spawn, spawnSync } from 'node:child_process';
@@ -22,8 +22,8 @@ const asLine = (script: string): string => `${script.replaceAll('\\', '\\\\').re
 
 const MAX_OUTPUT_CHARACTERS = 64 * 1024 * 1024;
 /**
- * The longest usable path of the temporary directory. The path of a Unix socket may have 103 bytes. Our directory and
- * socket names take 25 of them, and `ssh` appends 17 more while it creates the socket.
+ * The maximum length of the temporary directory's path, if sockets are to be created there. The path of a Unix socket
+ * is limited to 103 bytes. Our directory and socket names take 25 bytes, and `ssh` temporarily appends 17 more.
  */
 const MAX_PARENT_BYTES = 61;
 /** How long a script may take to end after its `signal` was aborted. */
@@ -48,8 +48,9 @@ export interface SessionOptions {
 
 const sockets: string[] = [];
 /**
- * The latest forwardings that we added to a shared connection of the user's own, by its control socket. They would
- * outlive our session, so they are cancelled when this process exits.
+ * The latest port forwardings that this process has added to shared ssh connections, by each connection's control
+ * socket. Only connections that the user's configuration sets up are listed. They outlive this process, so their
+ * forwardings are cancelled when this process exits.
  */
 const sharedForwards = new Map<string, string[]>();
 const control = (socket: string, ...command: string[]) =>
@@ -110,7 +111,7 @@ function runSsh(args: readonly string[], firstLine: string, options: SessionOpti
     if (timeoutMillis !== undefined) giveUpAfter(timeoutMillis);
     if (signal?.aborted === true) stop();
     else signal?.addEventListener('abort', stop);
-    child.on('error', (error) => finish(SSH_FAILED, `the program ssh cannot be started: ${error.message}\n`));
+    child.on('error', (error) => finish(SSH_FAILED, `cannot start \`ssh\`: ${error.message}\n`));
     child.on('close', (code) => finish(code ?? SSH_FAILED));
   });
 }

@@ -68,8 +68,8 @@ start|stop)
   exec systemctl "$1" ${unit} ;;`;
 
 /**
- * Returns the control script's `start` and `stop` cases for a host without systemd. In `start`, the command
- * substitution waits until the child redirects its output to the log. By then the child has recorded its process id.
+ * Returns the control script's `start` and `stop` cases for a host without systemd. In `start`, `failure=$(…)` waits
+ * until the child redirects its output to the log file. So when `start` returns, the child has recorded its process id.
  */
 const inBackground = (user: string): string => sh`
 start)
@@ -85,7 +85,7 @@ stop)
   while [ "$(pid)" = "$process" ]; do
     tenths=$((tenths + 1))
     [ $tenths != 300 ] || kill -KILL "$process"
-    [ $tenths != 600 ] || { echo "process $process does not end" >&2; exit 1; }
+    [ $tenths != 600 ] || { echo "process $process did not exit" >&2; exit 1; }
     sleep 0.1
   done ;;`;
 

@@ -34,9 +34,10 @@ async function keepOpen(fleet: Fleet, host: Host, tried: (failure: string | null
       if (!line.endsWith('is open')) return;
       const open = paths.filter(([, path]) => existsSync(path));
       for (const [address, path] of open) tunnels.set(address, path);
-      tried(open.length > 0 ? null : `no tunnel to ${host.name}: ssh forwards nothing; set ClearAllForwardings no`);
+      tried(open.length > 0 ? null : `no tunnel to ${host.name}: ssh forwards no ports; set "ClearAllForwardings no"`);
     };
-    // Run a command that waits for its input to close. Unlike `ssh -N`, it ends even if this process is killed.
+    // Run a remote command that waits until its input closes. That makes `ssh` exit even if this process is killed,
+    // whereas `ssh -N`, which only forwards ports, would keep running.
     const { stderr } = await host.ssh.run('echo is open; read -r _', { forwards, onLine, holdsInput: true });
     tried(`no tunnel to ${host.name}: ${lastLines(stderr)}`);
     // Do not retry a rejected login. Repeated failures could get this machine banned by the host.

@@ -2,9 +2,10 @@
  * Implements `fleet up`, which installs and starts a cluster over ssh, with one scribe and one worker on each host.
  * Running it again completes an interrupted installation, or starts servers that have stopped.
  *
- * It must never format a scribe as a voter once any server has been started, because that scribe would have forgotten
- * its votes (rule R26). So the phase in `fleet.json` changes from `preparing` to `formed` before the first start. After
- * that, a scribe that has lost its journal can only be replaced, through a membership change.
+ * `fleet up` must never format a scribe as a voter once any server has been started, because that scribe may have voted
+ * before and would have forgotten its votes (rule R26). So the phase in `fleet.json` changes from `preparing` to
+ * `formed` before the first start. After that, a scribe that has lost its journal can only be replaced, through a
+ * membership change.
  */
 import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
@@ -55,15 +56,15 @@ export interface UpOptions extends Required<Pick<FleetFile, 'zones' | 'workerFla
   readonly sshConfiguration: string | undefined;
   /** The contents of the files to which `workerFlags` refer, by their paths relative to `home`. */
   readonly files: Readonly<Record<string, string>>;
-  /** The archive that the workers' flags or settings configure. Its paths are valid on the hosts. */
+  /** The archive that the workers are configured to write. Its paths refer to the hosts, not to this machine. */
   readonly archive: { readonly url: string | undefined; readonly keyFile: string | undefined };
   /** The URL of the archive to restore from, as seen from the hosts. */
   readonly from: string | undefined;
-  /** Whether the restored cluster starts with the expiry of named logs and the timers of a typed machine paused. */
+  /** Whether the restored cluster starts on hold: nothing in named logs expires, and no timer fires. */
   readonly hold: boolean;
   /**
-   * The ids of earlier clusters in the workers' archive. By listing them, the user confirms an empty start instead of a
-   * restore.
+   * The ids of earlier clusters whose backups are in the workers' archive. By listing them, the user confirms that the
+   * new cluster is meant to start empty, and not to be restored from those backups.
    */
   readonly startEmptyBeside: readonly string[];
   /** The hosts whose scribes have lost their journals, and must be replaced by new scribes. */
@@ -86,13 +87,17 @@ const unchanged = (error: unknown): Promise<never> => Promise.reject(withOutcome
 async function plan(options: UpOptions): Promise<FleetFile> {
   const { home, hosts, directory, port, addresses, sshConfiguration, from, hold, zones, workerFlags } = options;
   if (hosts.length === 0 || directory === undefined) throw badOption('a new fleet needs --ssh and --dir');
-  if (addresses.length > 0 && addresses.length !== hosts.length) throw badOption('--addresses needs one for each host');
-  if (zones.length > 0 && zones.length !== hosts.length) throw badOption('--zones needs one for each host');
+  if (addresses.length > 0 && addresses.length !== hosts.length)
+    throw badOption('--addresses must have one address for each host');
+  if (zones.length > 0 && zones.length !== hosts.length) throw badOption('--zones must have one zone for each host');
   const other = (existsSync(home) ? await readdir(home) : []).find((name) =>
     /^(?:cluster\.json|ca|tls|files|[a-o]|w\d+)$/.test(name),
   );
   if (other !== undefined)
-    throw new ScriptoriumError('NOT_EMPTY', `${home} has ${other}, but no fleet: name another folder with --out-dir`);
+    throw new ScriptoriumError(
+      'NOT_EMPTY',
+      `${home} contains ${other}, but no fleet: choose another folder with --out-dir`,
+    );
   return {
     schema: 1,
     fleetId: randomHex(6),
@@ -123,13 +128,16 @@ function assertSame(file: FleetFile, options: UpOptions): void {
     ...Object.entries(options.workerFlags).map(([flag, value]) => [flag, value, file.workerFlags?.[flag] ?? 'unset']),
   ] as const)
     if (String(given ?? '') !== '' && String(given) !== String(known))
-      throw badOption(`${fleetFileIn(options.home)} is of a fleet with ${flag} ${known}: --out-dir makes another one`);
+      throw badOption(
+        `${fleetFileIn(options.home)} describes a fleet with ${flag} ${known}: to make another fleet, use --out-dir`,
+      );
 }
 
 function describe({ system, node, fileSystem, freeBytes }: HostFacts, { entry }: Host): string {
   const supervisor = entry.usesSystemd ? 'under systemd' : 'as background processes, which nothing restarts';
   const disk = `${fileSystem} with ${formatBytes(freeBytes)} free`;
-  return `${system}, ${node === null ? 'no Node that fits' : `Node ${node.version}`}, ${disk}; servers run ${supervisor}`;
+  const runtime = node === null ? 'no suitable Node' : `Node ${node.version}`;
+  return `${system}, ${runtime}, ${disk}; servers run ${supervisor}`;
 }
 
 async function probeAll(fleet: Fleet, progress: Progress): Promise<ReadonlyMap<Host, HostFacts>> {
@@ -243,8 +251,8 @@ async function formatScribes({ fleet, facts, progress }: Work, options: UpOption
 }
 
 /**
- * Restores every scribe from the archive. The first host goes alone, and decides up to which entry the log is restored.
- * That point is recorded in the cluster file, so that the other hosts restore the same log.
+ * Restores every scribe from the archive. The first host is restored before the others, and determines the last entry
+ * to restore. That entry is recorded in the cluster file, so that the other hosts restore the same log.
  */
 async function restoreScribes(
   { fleet, facts, progress }: Work,
@@ -252,7 +260,7 @@ async function restoreScribes(
   keyFile: string | undefined,
 ): Promise<void> {
   if (fleet.hosts.some((host) => facts.get(host)!.hasJournal))
-    throw new ScriptoriumError('NOT_EMPTY', 'a restore that was interrupted cannot be continued: run `fleet up` anew');
+    throw new ScriptoriumError('NOT_EMPTY', 'an interrupted restore cannot resume: rerun `fleet up` to start over');
   const restoreOn = async (host: Host) => {
     const [{ id: scribeId, directory }] = fleet.serversOn(host);
     await putFiles(fleet, host);
@@ -287,7 +295,7 @@ async function prepare(work: Work, options: UpOptions): Promise<void> {
   } catch (error) {
     const outcome = await removeFleet(fleet, progress).then(
       () => 'No server was started, and nothing is left on the hosts',
-      () => 'No server was started; `fleet up` continues, and `fleet down` removes what is left',
+      () => 'No server was started; run `fleet up` to continue, or `fleet down` to remove what is left',
     );
     throw withOutcome(error, outcome);
   }
@@ -296,7 +304,7 @@ async function prepare(work: Work, options: UpOptions): Promise<void> {
 
 /**
  * Updates the files of a formed fleet, and reinstalls the hosts in `replace` that have no journal. A missing journal on
- * any other host is an error, because its disk may merely not be mounted.
+ * any other host is an error, and the host is not reinstalled: its disk may just be unmounted.
  */
 async function refresh(work: Work, replace: readonly string[]): Promise<void> {
   const { fleet, facts, releaseFor, progress } = work;
@@ -316,7 +324,7 @@ async function refresh(work: Work, replace: readonly string[]): Promise<void> {
       else await clearHost(fleet, host); // kills servers that may still be running from the lost disk
       await install(work, host);
     } else if (release !== releaseFor(system).name)
-      progress(host, `runs ${release}; \`fleet upgrade\` brings the package and settings that are here`);
+      progress(host, `runs ${release}; run \`fleet upgrade\` to install this machine's package and settings`);
     await putFiles(fleet, host);
   });
 }
@@ -349,7 +357,7 @@ export async function fleetUp(options: UpOptions): Promise<Fleet> {
   const isFormed = fleet.file.phase === 'formed';
   const replaced = fleet.hosts.filter(({ name }) => replace.includes(name));
   if (replaced.length < replace.length || (replace.length > 0 && !isFormed))
-    throw badOption('--replace needs a host of a fleet that has run');
+    throw badOption('--replace must name a host of an existing fleet that has been started before');
   const facts = await probeAll(fleet, progress).catch(unchanged);
   const work = { fleet, facts, releaseFor: releasesFor(home), progress };
   if (known === null) {
@@ -364,7 +372,7 @@ export async function fleetUp(options: UpOptions): Promise<Fleet> {
     for (const host of replaced) await onEach([host], () => replaceScribe(work, host));
     await untilHealthy(fleet, fleet.hosts[0]!, progress);
   } catch (error) {
-    throw withOutcome(error, 'The fleet is installed: `fleet logs` tells more, and `fleet up` tries again');
+    throw withOutcome(error, 'The fleet is installed: run `fleet logs` for details, and `fleet up` to try again');
   }
   return fleet;
 }

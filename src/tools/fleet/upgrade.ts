@@ -1,6 +1,7 @@
 /**
  * Implements `fleet upgrade`, a rolling restart of a fleet's servers with a new release. A release is a copy of the
- * package and the settings on the operator's machine. A running server is stopped only while the cluster is healthy.
+ * package and the settings, taken from the operator's machine. A running server is stopped only while the cluster is
+ * healthy.
  */
 import { ScriptoriumError } from '../../base/errors.ts';
 import { type Fleet, filesOf, type Server } from './fleet.ts';
@@ -12,8 +13,9 @@ import { releasesFor } from './release.ts';
 import { putLink, sh } from './shell.ts';
 
 /**
- * Stops a server, switches its link to `release`, and starts it. These steps form one script, which continues if the
- * ssh connection breaks. So the server is not left stopped, and its link always names the release that it runs.
+ * Stops a server, points its release symlink to `release`, and starts it. These steps form one script, which continues
+ * if the ssh connection breaks. So the server is not left stopped, and its symlink always names the release that it
+ * runs.
  */
 async function restartWith(fleet: Fleet, server: Server, release: string): Promise<void> {
   const { start, stop } = fleet.commands(server);
@@ -39,16 +41,16 @@ async function upgradeOne(fleet: Fleet, before: ServerState, release: string, pr
     // Do not roll back a server that is running. The fault may be another server's, and then a second restart could
     // cost the quorum.
     if (!(await hasEnded(fleet, server)))
-      throw withOutcome(error, `The upgrade has stopped at ${title}; \`fleet upgrade\` continues it`);
+      throw withOutcome(error, `The upgrade has stopped at ${title}; run \`fleet upgrade\` again to continue`);
     await restartWith(fleet, server, before.release);
     await untilHealthy(fleet, server.host, progress).catch(() => {}); // report the original error instead
-    throw withOutcome(error, `The upgrade has stopped, and ${title} was started with ${before.release} again`);
+    throw withOutcome(error, `The upgrade has stopped, and ${title} was reverted to release ${before.release}`);
   }
 }
 
 /**
- * Starts the servers that are not running, with the new release, which may fix what stopped them. It stops no running
- * server, so the cluster need not be healthy beforehand.
+ * Starts the stopped servers with the new release, which may fix the problem that stopped them. No running server is
+ * stopped, so the cluster need not be healthy beforehand.
  */
 async function revive(
   fleet: Fleet,
@@ -58,17 +60,14 @@ async function revive(
 ): Promise<void> {
   try {
     for (const { server } of ended) {
-      progress(
-        server.host,
-        `starting ${server.role} ${server.id}, which does not run, with ${wanted.get(server.host)}`,
-      );
+      progress(server.host, `starting the stopped ${server.role} ${server.id} with ${wanted.get(server.host)}`);
       await restartWith(fleet, server, wanted.get(server.host)!);
     }
     await untilHealthy(fleet, fleet.hosts[0]!, progress);
   } catch (error) {
     for (const { server, release } of ended)
       if (await hasEnded(fleet, server)) await restartWith(fleet, server, release);
-    throw withOutcome(error, 'No server that ran was restarted; those that did not start have their former release');
+    throw withOutcome(error, 'No running server was restarted; servers that failed to start keep their old release');
   }
 }
 
@@ -106,8 +105,8 @@ export async function fleetUpgrade(fleet: Fleet, progress: Progress): Promise<nu
   if (ended.length > 0) await revive(fleet, ended, wanted, progress);
   for (const state of outdated)
     if (state.pid !== null) await upgradeOne(fleet, state, wanted.get(state.server.host)!, progress);
-  // Delete old releases only if every server was restarted. Any other server may still load code from an old release;
-  // see `upgradeWithoutRestart`.
+  // Delete old releases only if every server was restarted. A server that was not restarted may still load code from an
+  // old release, because `upgradeWithoutRestart` switches its symlink while it runs.
   const finish = outdated.length === fleet.servers.length ? keepOnly : useRelease.bind(null, fleet);
   await onEach(fleet.hosts, (host) => host.must('finish the upgrade', finish(host, wanted.get(host)!)));
   return outdated.length;
@@ -122,13 +121,16 @@ export async function assertUpgraded(fleet: Fleet): Promise<void> {
   await onEach(fleet.hosts, async (host) => {
     const { name } = releaseFor((await probe(fleet, host)).system);
     if ((await statesOn(fleet, host)).some(({ release }) => release !== name))
-      throw new ScriptoriumError('CHANGE_REFUSED', 'its package or settings differ from those here: run fleet upgrade');
+      throw new ScriptoriumError(
+        'CHANGE_REFUSED',
+        "the host's package or settings differ from the local ones; run `fleet upgrade` first",
+      );
   });
 }
 
 /**
- * Uploads a new release, which the servers use from their next start. Use it only to make settings permanent that the
- * running servers have already applied.
+ * Uploads a new release, which the servers use from their next start. Use it only if the running servers have already
+ * applied the release's new settings, in order to make those settings permanent.
  */
 export async function upgradeWithoutRestart(fleet: Fleet, progress: Progress): Promise<void> {
   const releaseFor = releasesFor(fleet.home);

@@ -12,7 +12,7 @@ export interface CommandTargetOptions {
   readonly command: Workload;
   /** Number of commands in each call. */
   readonly batch: number;
-  /** Called for every acknowledged call with the log index and the sequence number of its first command. */
+  /** Called for every acknowledged call. `firstIndex` (in the log) and `firstSequence` identify its first command. */
   readonly onAcknowledged?: (firstIndex: number, firstSequence: number, count: number) => void;
 }
 

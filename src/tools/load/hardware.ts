@@ -8,7 +8,7 @@ import { deviceOf } from '../../storage/device.ts';
 import { type DiskProbe, probeDisk, QUICK_PROBE } from '../../storage/journal-tools.ts';
 
 export interface Disk {
-  /** The rate of durable 4 KiB writes, one at a time, as a program without group commit would get it. */
+  /** The rate of durable 4 KiB writes, one at a time. A program without group commit would get this rate. */
   readonly writesPerSecond: number;
   /** The median and the p99 latency of those writes. */
   readonly p50Micros: number;
@@ -74,8 +74,8 @@ export async function localHardware(directory: string | null): Promise<Hardware>
 }
 
 /**
- * Returns the scribe that determines how long a commit takes. It sorts the scribes by `costOf`, and takes the last one
- * that a commit quorum needs: with a quorum of two, the second cheapest. Returns null if too few costs are known.
+ * Returns the scribe that determines how long a commit takes: the slowest member of the fastest commit quorum. With a
+ * quorum of two, that is the scribe with the second lowest `costOf`. Returns null if too few costs are known.
  */
 export function lastOfQuorum(
   { scribes, commitQuorum }: Hardware,

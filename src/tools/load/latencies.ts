@@ -69,13 +69,13 @@ export class LatencyHistogram {
 }
 
 /**
- * Reads the text of `LatencyHistogram.encoded`. Returns each recorded latency in microseconds with the number of calls,
- * in ascending order. Throws if the text is no such histogram.
+ * Decodes the result of `LatencyHistogram.encoded`. Returns each recorded latency in microseconds with its number of
+ * calls, in ascending order of latency. Throws if the text is not such a histogram.
  */
 export function countsOf(encoded: string): { readonly micros: number; readonly count: number }[] {
   const histogram = decodeFromCompressedBase64(encoded, BITS_PER_COUNT);
   if (!(histogram instanceof JsHistogram) || histogram.numberOfSignificantValueDigits !== SIGNIFICANT_DIGITS)
-    throw new TypeError(`this is no histogram with ${SIGNIFICANT_DIGITS} significant digits`);
+    throw new TypeError(`the text must be a histogram with ${SIGNIFICANT_DIGITS} significant digits`);
   const counts = [];
   for (let bucket = 0; bucket < histogram.countsArrayLength; bucket += 1) {
     const count = histogram.getCountAtIndex(bucket);

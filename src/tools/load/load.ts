@@ -34,7 +34,7 @@ export interface LoadOptions {
   readonly rate: number | null;
   /** Number of entries in each call. */
   readonly batch: number;
-  /** How long to measure. May be a fraction. */
+  /** How long to measure. Need not be an integer. */
   readonly seconds: number;
   /** The maximum duration of the unmeasured warm-up. The warm-up ends earlier once the throughput is steady. */
   readonly warmupSeconds: number;
@@ -46,11 +46,14 @@ export interface LoadOptions {
   readonly onEnd?: () => void;
   /** Called once a second with the results so far. */
   readonly onProgress?: (recorder: Recorder, seconds: number) => void;
-  /** Aborting ends the load early and keeps the results so far. During the warm-up, the run fails with ABORTED. */
+  /** Aborting ends the load early, and keeps the results so far. An abort during the warm-up rejects with ABORTED. */
   readonly signal?: AbortSignal;
 }
 
-/** The bound for loads that `bench` or `tune` choose themselves. A leader refuses synthetic load at twice this much. */
+/**
+ * The most bytes in flight for a load whose parameters `bench` or `tune` choose automatically. A leader refuses
+ * synthetic load at twice this amount.
+ */
 export const MAX_BYTES_IN_FLIGHT = 16 * 1024 * 1024;
 
 /** Milliseconds that a caller pauses after a failed call, so that it does not flood an overloaded system. */
@@ -61,7 +64,7 @@ const TIMEOUT_SECONDS = 15;
 /** The warm-up counts acknowledgements in windows of this length, and compares the last STEADY_WINDOWS of them. */
 const STEADY_WINDOW_MILLIS = 500;
 const STEADY_WINDOWS = 4;
-/** The throughput is steady if each of those windows differs from their mean by at most this share. */
+/** The throughput is steady if the count of each compared window differs from their mean by at most this fraction. */
 const STEADY_DIFFERENCE = 0.05;
 
 const NOTHING = Number.NaN;
@@ -71,8 +74,8 @@ const TICK_MILLIS = 1;
 const TIMER_SLACK_MILLIS = 2;
 
 /**
- * Makes one call at a time. Its callbacks are created once, because a new closure or an `await` for every call would
- * cost about as much as the call itself.
+ * A caller, which makes one call at a time. Its callbacks are created only once, because a new closure or an `await`
+ * for every call would cost about as much as the call itself.
  */
 interface Caller<Answer> {
   readonly call: ReturnType<Target<Answer>['caller']>;
@@ -162,12 +165,12 @@ class Load<Answer> {
     while (performance.now() < end && !isSteady(windows)) {
       const before = this.#recorder.acknowledged;
       if (!(await this.#pause(Math.min(STEADY_WINDOW_MILLIS, end - performance.now()))))
-        throw new ScriptoriumError('ABORTED', 'told to stop before the load was measured: there is no report');
+        throw new ScriptoriumError('ABORTED', 'stopped before the load was measured, so there is no report');
       windows.push(this.#recorder.acknowledged - before);
     }
   }
 
-  /** Waits `millis` milliseconds and returns true. Returns false at once if the load is aborted or ends. */
+  /** Waits `millis` milliseconds and returns true. Returns false as soon as the load is aborted or has ended. */
   async #pause(millis: number): Promise<boolean> {
     const over = this.#over.signal;
     const signal = AbortSignal.any([over, this.#options.signal ?? over]);

@@ -28,7 +28,8 @@ const ATTEMPTS = 20;
 const PAUSE_MILLIS = 500;
 
 /**
- * Tracks CHUNK_ENTRIES consecutive log indexes. One Map with all entries would pause the load each time it was resized.
+ * Tracks CHUNK_ENTRIES consecutive log indexes. Chunks are used instead of one large Map, because resizing such a Map
+ * would pause the benchmark's load.
  */
 interface Chunk {
   /** The sequence number of each acknowledged command; NaN for other entries. */
@@ -50,7 +51,10 @@ export class Acknowledgements {
     this.#count += count;
   }
 
-  /** The number of acknowledged entries. Two acknowledgements for one index both count, so that the loss is noticed. */
+  /**
+   * The number of acknowledgements. If two commands were acknowledged at the same index, both count. Only one of them
+   * can be found, so the other shows up as lost.
+   */
   get count(): number {
     return this.#count;
   }

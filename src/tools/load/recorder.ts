@@ -31,7 +31,7 @@ export interface Recorded {
   readonly serviceMicros: Latencies;
   /** All latencies, in HdrHistogram's compressed format V2, in microseconds. */
   readonly histogram: string;
-  /** Number of calls that were still unanswered when the time was over. */
+  /** Number of calls that were still unanswered at the end of the measured time. */
   readonly openAtEnd: number;
   /** Longest time without an acknowledgement, in microseconds. */
   readonly longestGapMicros: number;
@@ -39,7 +39,7 @@ export interface Recorded {
   readonly perSecond: readonly Second[];
 }
 
-/** Returns the error codes of failed calls, except for OVERLOADED, which any sufficiently heavy load gets. */
+/** Returns the error codes of failed calls. Omits OVERLOADED, which is expected under any sufficiently heavy load. */
 export const faultsOf = ({ errors }: Recorded): string[] => Object.keys(errors).filter((code) => code !== 'OVERLOADED');
 
 export class Recorder {
@@ -146,7 +146,7 @@ export class Recorder {
       histogram: this.#latencies.encoded(),
       openAtEnd: this.#openAtEnd,
       longestGapMicros: Math.round(Math.max(this.#longestGapMillis, this.#endMillis - this.#lastMillis) * 1000),
-      errors: { ...this.#errors }, // calls that are still open fail when their client is closed
+      errors: { ...this.#errors }, // copied to omit the pending calls that fail later, when their client closes
       perSecond: this.#perSecond,
     };
   }

@@ -22,11 +22,11 @@ export interface MeasuredSystem {
   readonly writeMode: string | null;
   /** The directory in which the system stores its data. Null if the benchmark did not start the system. */
   readonly directory: string | null;
-  /** Measures disks and links, which takes some seconds. No load may run meanwhile. */
+  /** Measures disks and links, which takes a few seconds. No load may run during the measurement. */
   hardware(): Promise<Hardware>;
   /** Reads the resource counters of the load generator, the leader and the scribes. Never rejects. */
   readings(): Promise<readonly Reading[]>;
-  /** Reads the stored log. Entries that an open scan has not reached are not dropped. Absent if unsupported. */
+  /** Reads the stored log. The system keeps the entries that a running scan still needs. Absent if unsupported. */
   readonly scan?: Scan;
   /** Returns the events that the scribes recorded: elections, snapshots and faults. Absent without scribes. */
   events?(): Promise<readonly TimelineEvent[]>;
@@ -41,8 +41,8 @@ export const ownReading = (): Reading => ({
 });
 
 /**
- * Reads the whole stored log, and yields the size in bytes of each piece. `reader` numbers concurrent scans, so that a
- * cluster can spread them over its scribes.
+ * Reads the whole stored log, and yields the size in bytes of each piece. `reader` is the number of this scan among the
+ * concurrent scans. A cluster uses it to spread the scans over its scribes.
  */
 export type Scan = (reader: number) => AsyncGenerator<number, void>;
 
@@ -62,11 +62,11 @@ export interface Subject {
   /** Name for the report, such as `embedded` or `Redis 7.0.15`. */
   readonly mode: string;
   readonly system: MeasuredSystem;
-  /** Returns the target of the next load. */
+  /** Returns the `Target` for the next load: the object through which the load generator makes its calls. */
   target(calls: Calls): Target<unknown>;
   /** Reads entries as they are appended. Absent if the benchmark did not create the log. */
   readonly follow?: Follow;
-  /** Looks for everything that was acknowledged in all loads. Null if that is not possible or was not asked for. */
+  /** Checks that the acknowledged writes of all loads are stored. Null if the check is impossible or not requested. */
   readBack(): Promise<ReadBack | null>;
   /** Removes the data that the loads wrote, and stops any servers that were started for the benchmark. */
   close(): Promise<void>;

@@ -8,12 +8,12 @@ import type { Hardware } from './hardware.ts';
 export interface Reading {
   readonly id: string;
   readonly host: string;
-  /** A process has several roles if the load generator runs in the same process as the leader or a local log. */
+  /** A process has several roles if the load generator shares it with the leader or with an embedded log. */
   readonly roles: readonly ('load' | 'leader' | 'scribe')[];
   readonly usage: Usage;
 }
 
-/** Shares of the time, from 0 to 1, in which a thread ran, and in which it waited for a processor. */
+/** The fractions of the time, from 0 to 1, that a thread spent running and waiting for a processor. */
 export interface ThreadUse {
   readonly name: string;
   readonly running: number;
@@ -22,14 +22,14 @@ export interface ThreadUse {
 
 export interface Utilization extends Omit<Reading, 'usage'> {
   /**
-   * Shares (0 to 1) of the time of the processors that this process may use. `busy` counts all programs, and includes
-   * `stolen`, the time that the hypervisor took.
+   * The use of the processors on which this process may run, as fractions from 0 to 1. `busy` counts all programs, and
+   * includes `stolen`, the time that the hypervisor took.
    */
   readonly processors: { readonly busy: number; readonly stolen: number };
   /** The threads of the process, the busiest first. Threads that slept the whole time are left out. */
   readonly threads: readonly ThreadUse[];
   readonly stages: ReturnType<typeof stagesBetween>;
-  /** Share of the time in which a leader delayed writes so that a snapshot could keep up. */
+  /** The fraction of the time during which a leader delayed writes so that a snapshot could keep up. */
   readonly throttled: number;
   /** The bytes written to the disk, and the number of syncs, per second. */
   readonly written: { readonly bytes: number; readonly syncs: number };
@@ -49,7 +49,8 @@ export const utilizationBetween = (before: readonly Reading[], after: readonly R
     const millis = now.nowMillis - old.nowMillis;
     const threads = now.threads.map(({ id, name, runMillis, waitMillis }) => {
       const { runMillis: ran = 0, waitMillis: waited = 0 } = old.threads.find((thread) => thread.id === id) ?? {};
-      // The kernel counts a wait only when it ends, so it may have begun before the first reading. Cap it.
+      // The kernel counts a wait only when it ends, so the count may include time from before the first reading. Cap it
+      // at the time in which the thread was not running.
       const waiting = Math.max(0, Math.min(waitMillis - waited, millis - (runMillis - ran)));
       return { name, running: share(runMillis - ran, millis), waiting: share(waiting, millis) };
     });

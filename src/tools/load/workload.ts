@@ -24,7 +24,7 @@ function writeDigits(bytes: Buffer, value: number, offset: number, count: number
 
 /**
  * Returns the command with this sequence number. `reused` is an earlier command of the same load, whose memory is
- * overwritten. Without it, the command gets memory of its own.
+ * overwritten. Without `reused`, the command gets memory of its own.
  */
 export type Workload = (sequence: number, reused?: Buffer) => Buffer;
 
@@ -37,7 +37,10 @@ export const removalWords = (prefix: string): Buffer[] => [
 /** Creates the log entry that deletes every key of a load. */
 export const removalOf = (prefix: string): Buffer => encodeCommand(removalWords(prefix));
 
-/** Random bytes are prepared once. Values cycle through this many slices, which start at offsets within one MiB. */
+/**
+ * Random bytes are generated only once. The random part of each value is one of RANDOM_PARTS slices of those bytes. The
+ * slices start at offsets below RANDOM_OFFSETS.
+ */
 const RANDOM_PARTS = 4096;
 const RANDOM_OFFSETS = 1 << 20;
 
@@ -46,7 +49,7 @@ const randomBytes = (length: number): Buffer =>
   createCipheriv('aes-128-ctr', Buffer.alloc(16), Buffer.alloc(16)).update(Buffer.alloc(length));
 
 export interface WorkloadOptions {
-  /** The share of random bytes in each value, from 0 to 1. A low share makes storage that compresses look faster. */
+  /** The share of random bytes in each value, from 0 to 1. With a low share, a disk that compresses looks faster. */
   readonly entropy?: number;
   /** Encodes the words of a command. Default: as an entry of the key-value store's log. */
   readonly encode?: (words: readonly Buffer[]) => Buffer;
@@ -64,7 +67,7 @@ const blankValue = (valueBytes: number): Buffer => Buffer.from(digits(0, SEQUENC
 
 /**
  * Returns a workload that copies `pattern`, an encoded command whose value starts at `offset`. In each copy, the value
- * begins with the sequence number, followed by the share `entropy` of random bytes.
+ * begins with the sequence number. Random bytes follow, which fill the share `entropy` of the rest of the value.
  */
 function valuesIn(pattern: Buffer, offset: number, valueBytes: number, entropy: number): Workload {
   const randomLength = Math.round(Math.max(0, valueBytes - SEQUENCE_DIGITS) * entropy);

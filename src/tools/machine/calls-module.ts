@@ -26,8 +26,8 @@ export async function importCalls(text: string): Promise<CallsModule> {
   const module = await import(url).catch((error) => refuse(`--calls cannot be loaded: ${textOf(error)}`));
   const { default: whole, ...named } = module;
   const { commands, invariants, ...others } = { ...whole, ...named };
-  for (const name in others) refuse(`--calls exports ${name}; it may export commands and invariants`);
+  for (const name in others) refuse(`--calls exports ${name}, but only \`commands\` and \`invariants\` are allowed`);
   if (typeof invariants === 'function' || Object.values(invariants ?? {}).some((it) => it?.constructor !== Function))
-    refuse('--calls: invariants is an object, with a synchronous function for each name');
+    refuse('--calls: `invariants` must be an object whose values are synchronous functions');
   return { commands, invariants };
 }

@@ -1,6 +1,6 @@
 /**
  * Prepares a user's own state machine for tools such as `bench` and `tune` (`--machine`). It bundles the module, finds
- * its commands, and generates inputs for them. Generated commands change the state for good, so they are sent to a
+ * its commands, and generates inputs for them. Generated commands change the state permanently, so they are sent to a
  * running cluster only if the user allows it.
  *
  * In this folder, target.ts sends the commands to a cluster, thread.ts applies them to a private copy of the state
@@ -29,7 +29,8 @@ export interface MachineSettings {
 export type UserMachine = Awaited<ReturnType<typeof loadMachine>>;
 
 /**
- * The number of inputs to generate for each command. They are generated in advance, since that is slower than a call.
+ * The number of inputs to generate for each command. They are generated in advance, because generating an input takes
+ * longer than the call that is being measured.
  */
 const DRAWN_INPUTS = 4096;
 
@@ -46,7 +47,8 @@ export async function loadMachine({ machine, settings, calls, allowRandomCommand
   await using first = copy();
   const { typed, canSnapshot } = await first.description;
   const commands = commandInputs(typed, given.commands, DRAWN_INPUTS, seed);
-  if (commands.length === 0) refuse('--machine: no command is known; give --calls, a module that exports `commands`');
+  if (commands.length === 0)
+    refuse('--machine: no commands were found; pass --calls with a module that exports `commands`');
   const sizes = commands.flatMap((it) =>
     Array.from({ length: 32 }, (_, round) => it.bytesOf(it.inputOf(round)).length),
   );
@@ -69,13 +71,13 @@ export async function loadMachine({ machine, settings, calls, allowRandomCommand
     },
     /** Throws BAD_OPTION unless the user allows generated commands, and the leader runs exactly this code. */
     checkRunsOn(leader: WorkerStatus): void {
-      const remedy = 'if nobody needs that state, give --allow-random-commands';
+      const remedy = 'if that state is disposable, pass --allow-random-commands';
       if (!allowRandomCommands)
-        refuse(`made-up commands would change this cluster's state for good: nothing was written; ${remedy}`);
+        refuse(`generated commands would permanently change this cluster's state: nothing was written; ${remedy}`);
       const how = 'deploy it there, or make a fleet with `fleet up --machine`';
       if (leader.code !== bundle.hash)
         refuse(
-          `the code of these workers (${leader.machine}) is not that of --machine with --machine-settings: nothing was written; ${how}`,
+          `the code of these workers (${leader.machine}) differs from --machine with --machine-settings: nothing was written; ${how}`,
         );
     },
   };

@@ -1,8 +1,8 @@
 /**
  * Measures how long each command of a user's state machine takes to apply, on a private copy of the state machine.
  *
- * The commands are interleaved, instead of being measured one after the other. Many commands would be refused without
- * the state that the others create, and a command that was measured later would run on a larger state.
+ * The commands are interleaved, instead of being measured one after the other, for two reasons. Many commands are
+ * refused unless other commands have created some state. And a command measured last would run on the largest state.
  */
 import { formatShare } from '../../base/format.ts';
 import { median } from '../../base/statistics.ts';
@@ -51,8 +51,8 @@ export async function measureCommands(machine: UserMachine): Promise<MachineCost
       return { index: ++index, term: 1, timestampMillis: Date.now(), command };
     });
     const { applied } = await copy.run({ entries });
-    // On a worker, a typed machine's events are flushed to data blobs. In this copy they pile up until the machine
-    // reports an overload, so stop there.
+    // On a worker, a typed machine's events are flushed to data blobs. Nothing flushes them in this copy, so they pile
+    // up until the machine reports an overload. Stop measuring at that point.
     if (calls > 0 && applied.some((it) => it.isOverloaded)) break;
     calls += ROUNDS_AT_ONCE;
     for (const [at, { ending, micros, text }] of applied.entries())

@@ -11,8 +11,8 @@ import type { UserMachine } from './calls.ts';
 type Cluster = MeasuredSystem & { readonly service: LogService; close(): Promise<void> };
 
 /**
- * Returns the subject, which serves all loads on one cluster. Each call carries one command. A command that the state
- * machine refuses was still committed and answered, so it counts as acknowledged.
+ * Returns the benchmark subject. All loads of the benchmark use the same cluster, and each call carries one command. A
+ * command that the state machine refuses was still committed and answered, so it counts as acknowledged.
  */
 export function machineSubject(machine: UserMachine, system: Cluster, mode: string) {
   const { service } = system;

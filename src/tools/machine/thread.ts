@@ -37,7 +37,7 @@ function brokenIn(state: unknown): string | null {
   return null;
 }
 
-/** Two calls with this name are added to a typed machine: an empty command, and a query that checks the invariants. */
+/** This file adds two handlers of this name to a typed machine: a no-op command, and a query that checks invariants. */
 const OWN = '(scriptorium)';
 const ownCall = (kind: number) => encodeCalls(kind, [{ name: OWN, key: '', input: encodeValue(undefined) }]);
 
@@ -53,7 +53,7 @@ let machine = create();
 
 /**
  * Applies one entry, and returns its outcome, its duration, and hashes of the result and the state. If `command` is
- * null, applies the empty command.
+ * null, a typed machine gets the no-op command `OWN`, and a byte-level machine is not called.
  */
 function apply(entry: Pick<Entry, 'index' | 'term' | 'timestampMillis'> & { command: Uint8Array | null }) {
   const command = entry.command ?? ownCall(TYPED_COMMAND.calls);

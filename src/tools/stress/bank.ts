@@ -1,7 +1,8 @@
 /**
- * The bank workload: clients that keep moving money between accounts in the key-value store. A transfer is one
- * transaction, which changes two balances and appends the transfer's id to a ledger. The ledger therefore shows which
- * transfers took effect, how often and in which order. check-bank.ts compares the ledger with the clients' answers.
+ * The bank workload of a stress run: clients that keep moving money between accounts in the key-value store. A transfer
+ * is one transaction, which changes two balances and appends the transfer's id to a ledger. The ledger therefore shows
+ * which transfers took effect, how often and in which order. check-bank.ts compares the ledger with the answers that
+ * the clients received.
  *
  * Each phase of a run (one fault and the recovery from it) uses a new bank, so that histories stay short.
  */

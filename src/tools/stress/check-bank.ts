@@ -1,11 +1,12 @@
 /**
- * Checks the history of a bank (bank.ts). The ledger lists the transfers in the order in which they took effect, so no
- * search for an order is needed. The history is valid if:
+ * Checks the history of the bank workload of a stress run (bank.ts). The bank's ledger lists the transfers in the order
+ * in which they took effect, so unlike a general linearizability check, this check need not search for an order. The
+ * history is valid if:
  * - every acknowledged transfer is in the ledger, and no transfer is there twice;
  * - every answer equals the balances that result from the ledger up to that call;
  * - a call that began after another call had ended also took effect after that call.
  *
- * Then the bank is linearizable, and no money appeared or vanished.
+ * If all of this holds, the bank is linearizable, and no money appeared or vanished.
  */
 import { ACCOUNTS, type BankOperation, type BankPhase } from './bank.ts';
 

@@ -42,7 +42,7 @@ export class Clients {
     return this.#stopping.signal;
   }
 
-  /** Runs `step` again and again, until it resolves with `'done'`. */
+  /** Starts a client that runs `step` repeatedly, until `step` resolves with `'done'` or the clients are stopped. */
   repeat(step: () => Promise<unknown>): void {
     const loop = async (): Promise<void> => {
       while (!this.signal.aborted && (await step()) !== 'done') this.progressed();
@@ -77,8 +77,9 @@ export class Clients {
   }
 
   /**
-   * Runs `make`, reports the call to the timeline, and returns how the call ended. A ScriptoriumError is returned as an
-   * ending, because faults cause such errors. Rejects on any other error, and with WrongAnswer if data was lost.
+   * Runs `make`, reports the call to the timeline, and returns how the call ended. Injected faults are expected to
+   * cause ScriptoriumErrors, so these are returned and not thrown. Rejects with WrongAnswer if the error means that
+   * data was lost. Rethrows all other errors.
    */
   async call<T>(kind: 'read' | 'write', make: () => Promise<T>): Promise<Ending<T>> {
     const startMillis = performance.now();

@@ -83,7 +83,7 @@ async function isCounted(cluster: Cluster, id: string): Promise<boolean> {
 
 /**
  * Restarts a scribe whose disk may be damaged. If the scribe does not start, or the leader rejects its disk, the scribe
- * gets a blank disk. Clients must be writing meanwhile, because the check waits for a new entry.
+ * gets a blank disk. Clients must keep writing during this call, because it waits for the scribe to store a new entry.
  */
 export async function restartOrReplace(cluster: Cluster, id: string): Promise<'restarted' | 'replaced'> {
   await cluster.process(id).killHard();

@@ -26,12 +26,12 @@ export interface Experiment {
 }
 
 const MINORITY = ['d', 'e'];
-/** After this many bit flips a damaged scribe is restarted, which makes it read its files. */
+/** A scribe with flipped bits is restarted after every this many flips, so that it has to read its files. */
 const FAULTS_PER_RESTART = 25;
 
 export const EXPERIMENTS = {
   'power-loss': {
-    // One worker is enough. After each power cut every worker applies the whole log again, so more would be slower.
+    // Use only one worker. After each power cut every worker replays the whole log, so more workers would slow the run.
     cluster: { lazyDisk: true, workers: 1 },
     elsewhere: {
       fault: 'all servers lose what they had not synced',
@@ -60,7 +60,7 @@ export const EXPERIMENTS = {
 export type ExperimentName = keyof typeof EXPERIMENTS;
 
 export interface ExperimentOptions {
-  /** The least number of writes to be acknowledged. */
+  /** The experiment runs until at least this many writes are acknowledged. */
   readonly writes: number;
   /** How many faults to inject. They are spread evenly over the writes. */
   readonly faultCount: number;

@@ -15,7 +15,7 @@ interface Explanation {
 }
 
 export interface FaultCost extends Explanation {
-  /** The fault of this kind with the longest time without an acknowledged write. */
+  /** The occurrence of this fault that caused the longest time without an acknowledged write. */
   readonly worst: FaultRecord;
   readonly times: number;
   readonly medianGapMillis: number;
@@ -49,7 +49,7 @@ const UNKNOWN: Explanation = {
   remedy: 'finding its cause: scriptorium check and the dashboard say what the servers saw',
 };
 
-/** The explanation of each fault. `is` describes the fault for somebody who reads only the report page. */
+/** The explanation of each fault. The field `is` describes the fault for the report page's legend. */
 const FAULTS: Readonly<Record<string, Explanation & { readonly is: string }>> = {
   kill: { is: 'a server is killed', ...ELECTION },
   'kill-all': { is: 'all workers, all scribes or both are killed', ...START },
@@ -108,16 +108,16 @@ const FAULTS: Readonly<Record<string, Explanation & { readonly is: string }>> = 
 } satisfies Record<FaultName, unknown>;
 
 /**
- * Returns a legend entry such as `upgrade-code: the state machine gets new code`. An unknown name stands for an outage
- * that the run observed but did not cause.
+ * Returns a legend entry such as `upgrade-code: the state machine gets new code`. A name that is not in FAULTS stands
+ * for an outage that the run observed but did not cause.
  */
 export const meaningOf = (fault: string): string => `${fault}: ${FAULTS[fault]?.is ?? 'no write is acknowledged'}`;
 
 const explanationOf = (fault: string): Explanation => FAULTS[fault] ?? UNKNOWN;
 
 /**
- * Explains what a group of slow calls waited for. If the fault gives no specific reason and the processors were busy,
- * the processors get the blame.
+ * Explains what a group of slow calls waited for. If the fault's own explanation is vague and the processors were busy,
+ * blames the processors instead.
  */
 export function explainSlowCalls({ fault, busyShare }: SlowShare): Explanation {
   const own = fault === null ? BETWEEN : fault === RECOVERY ? CATCHING_UP : explanationOf(fault);

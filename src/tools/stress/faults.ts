@@ -17,7 +17,7 @@ import { flipBit, flipBitsInDataBlobs, flipMarked, restartOrReplace } from './da
 import { Random } from './random.ts';
 import { restartInTurn, rollOut, SNAPSHOT_MARK, writeMachine } from './releases.ts';
 
-/** What a cluster depends on beside its servers and their disks. */
+/** What a cluster depends on in addition to its servers and their disks. */
 interface Environment {
   readonly clocks: Clocks;
   readonly store: FaultyStore;
@@ -48,13 +48,16 @@ export async function hold(random: Random, from: number, to: number): Promise<st
   return `${(millis / 1000).toFixed(1)} s`;
 }
 
-/** Picks `count` consecutive items from a random start, wrapping around. Default: a random count, at least 1. */
+/**
+ * Picks `count` consecutive items, starting at a random position and wrapping around. By default, `count` is random and
+ * at least 1.
+ */
 export function someOf<T>(random: Random, items: readonly T[], count?: number): T[] {
   const first = random.integer(0, items.length);
   return [...items, ...items].slice(first, first + (count ?? random.integer(1, items.length + 1)));
 }
 
-/** Keeps the disks of one, some or all scribes in a condition for a while. */
+/** Puts the disks of one, some or all scribes into `condition`, such as `full`, and restores them after a while. */
 async function degradeDisks(cluster: Cluster, random: Random, condition: DiskCondition): Promise<string> {
   const ids = someOf(random, idsOf(cluster.scribes));
   cluster.setDisks(ids, condition);
@@ -113,7 +116,7 @@ export const FAULTS = {
     const stopped = cluster.workers.map(({ id }) => cluster.process(id));
     await restartInTurn(cluster);
     for (const { exited, output } of stopped)
-      if ((await exited).code !== 0) throw new Error(`a node has failed while it stopped:\n${output}`);
+      if ((await exited).code !== 0) throw new Error(`a node failed while it was stopping:\n${output}`);
     return 'the nodes were stopped and started in turn';
   },
   'blocked-loop': async (cluster) => {
@@ -286,8 +289,8 @@ const NO_CLOCK = "this tool cannot set the clock of a node's thread";
 const NOT_EMBEDDED: { readonly [name in FaultName]?: string } = {
   clock: NO_CLOCK,
   'clock-step': NO_CLOCK,
-  'sick-scribe': 'a scribe cannot stand still while the worker in its process restarts',
-  members: 'the nodes keep their list of peers',
+  'sick-scribe': 'a scribe cannot be paused while the worker in the same process restarts',
+  members: "the nodes' list of peers is fixed",
   copy: "this tool cannot put a node's thread on another network",
 };
 
@@ -295,10 +298,11 @@ const NEED_SNAPSHOTS = ['snapshot', 'upgrade-code', 'deploy', 'snapshot-rot', 's
 
 /** Returns the reason why this kind of cluster does not support a fault, or null if it does. */
 export function whyUnsupported(name: FaultName, isEmbedded: boolean, machine?: UserMachine | null): string | null {
-  if (machine && name === 'lossy-deploy') return 'it does not go with --machine: it would test other code than yours';
+  if (machine && name === 'lossy-deploy')
+    return 'it cannot be combined with --machine, because it would test code other than yours';
   if (machine?.canSnapshot === false && NEED_SNAPSHOTS.includes(name)) return 'the state machine has no `snapshot`';
   if (!isEmbedded) return ONLY_EMBEDDED.includes(name) ? 'it needs --embedded' : null;
-  return name in NOT_EMBEDDED ? `it does not go with --embedded: ${NOT_EMBEDDED[name]}` : null;
+  return name in NOT_EMBEDDED ? `it cannot be combined with --embedded: ${NOT_EMBEDDED[name]}` : null;
 }
 
 export const faultsFor = (isEmbedded: boolean, machine?: UserMachine | null): FaultName[] =>

@@ -1,6 +1,6 @@
 /**
- * Samples the servers' memory and their hosts' processor load during a stress run, for its report. The values come from
- * the servers, because the clients may run on another machine.
+ * Samples the servers' memory and their hosts' processor load for the report of a stress run. The servers are asked for
+ * these values, because this process may run on another machine.
  */
 import { workerAt } from '../../net/address.ts';
 import { type Peer, Peers } from '../../net/rpc/peers.ts';
@@ -9,8 +9,8 @@ import { ClusterWatch } from '../../ops/operator/monitor/cluster-status.ts';
 import type { Servers } from './target.ts';
 
 /**
- * Resident memory at one moment, `seconds` after the run began: of this process, of the largest worker, and of the
- * largest scribe. A value is null if no such server has answered.
+ * The resident memory of this process, of the largest worker and of the largest scribe, `seconds` after the run began.
+ * `workerBytes` or `scribeBytes` is null if no server of that kind has answered.
  */
 type MemorySample = Readonly<
   Record<'seconds' | 'ownBytes', number> & Record<'workerBytes' | 'scribeBytes', number | null>
@@ -44,7 +44,7 @@ export class HostWatch {
     this.#scribes = scribes.map(({ address }) => address);
   }
 
-  /** Asks all servers for their usage, and fills `busyShares` up to `seconds` since the run began. */
+  /** Asks all servers for their usage, and fills `busyShares` up to now. `seconds` is the time since the run began. */
   async sample(seconds: number): Promise<void> {
     const { busyShares } = this.found;
     const from = busyShares.length;
@@ -57,7 +57,8 @@ export class HostWatch {
       this.found.roundTripMillis = Math.min(this.found.roundTripMillis ?? Infinity, performance.now() - start);
       this.#last.set(peer.address, usage);
       const { busyMillis, totalMillis } = usage.processors;
-      // A share needs two samples. The counters start at boot, so they fall back after a reboot.
+      // The processor load is computed from the difference of two samples. The counters restart from 0 at a reboot, so
+      // a sample from before a reboot is useless.
       if (before === undefined || totalMillis <= before.totalMillis) return 0;
       return Math.round((100 * (busyMillis - before.busyMillis)) / (totalMillis - before.totalMillis)) / 100;
     };

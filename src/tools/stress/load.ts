@@ -1,11 +1,11 @@
 /**
  * Clients that keep reading and writing the key-value store, and record a history for the linearizability checker.
  *
- * The clients contend for a small set of keys. The caller moves them to a new set between faults, so that each set is
- * in use before, during and after a fault, and no key's history grows without bound. Some writes instead go to a unique
- * key (`kept:…`) that is never written again, so that a lost write cannot be hidden by a later one.
+ * The clients contend for a small set of keys. Between two faults, the test calls `nextKeySet` to move them to a new
+ * set. Each set is thus in use before, during and after a fault, and no key's history grows without bound. Some writes
+ * instead go to a unique key (`kept:…`) that is never written again, so that a later write cannot hide their loss.
  *
- * A long run is divided into phases. `closePhase` hands over the history so far and forgets it.
+ * A long run is divided into phases. `closePhase` returns the history so far, and starts a new history.
  */
 
 import { until } from '../cluster/until.ts';

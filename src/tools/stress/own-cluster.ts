@@ -1,4 +1,4 @@
-/** The default target of a stress run: a local cluster that is started for the run and gets one fault after another. */
+/** The default target of a stress run: a local cluster that is started for the run, and suffers a series of faults. */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -41,7 +41,10 @@ export interface OwnClusterOptions {
   readonly program?: string;
 }
 
-/** Flushes several data blobs per second, so that each fault interrupts a flush, a compaction or a deletion. */
+/**
+ * Settings with which the named logs flush several data blobs per second, so that each fault interrupts a flush, a
+ * compaction or a deletion.
+ */
 const SMALL_DATA_BLOBS = { flushBytes: 256 * 1024, flushMillis: 500 };
 
 const SNAPSHOT_LOG_MIB = 16;
@@ -51,7 +54,7 @@ const WITH_ARCHIVE = {
   workerFlags: ['--archive-tiering', 'on', '--snapshot-log-mib', String(SNAPSHOT_LOG_MIB)],
 };
 
-/** Returns the options that the cluster shares with the cluster that is later restored from its archive. */
+/** Returns the server options that two clusters have in common: the run's own, and one restored from its archive. */
 function serverOptions({ directory, program, hasLogs = false, machine }: OwnClusterOptions, { nodeFlags }: Clocks) {
   const logDirectory = join(directory, 'logs');
   mkdirSync(logDirectory, { recursive: true });

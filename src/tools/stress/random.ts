@@ -41,7 +41,7 @@ export class Random {
     return items[this.integer(0, items.length)] as Item;
   }
 
-  /** A random subset, each item kept with the probability given. */
+  /** Returns a random subset of `items`, in which each item is included with the given probability. */
   subset<Item>(items: readonly Item[], probability: number): Item[] {
     return items.filter(() => this.chance(probability));
   }

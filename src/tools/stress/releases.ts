@@ -10,12 +10,12 @@ import type { Cluster } from '../cluster/cluster.ts';
 import { until } from '../cluster/until.ts';
 
 /**
- * Each snapshot begins with these bytes, so that a fault can find snapshots on a disk. The generated code has them only
- * in hex, because scribes store the code too, and the fault would otherwise damage the code.
+ * Each snapshot begins with these bytes, so that a fault can find a snapshot on a scribe's disk and damage it. Scribes
+ * also store the generated code. That code contains the bytes only in hex, so that it is not mistaken for a snapshot.
  */
 export const SNAPSHOT_MARK = Buffer.from('a snapshot of the store begins here');
 
-/** The timeout of a deploy. Its dry run yields the processor to clients, so under full load it takes minutes. */
+/** The timeout of a deploy. A deploy's dry run gives priority to clients, so under full load it can take minutes. */
 const DRY_RUN_MILLIS = 600_000;
 
 const moduleText = (version: number): string => `import createStore from './base.mjs';

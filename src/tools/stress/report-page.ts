@@ -20,7 +20,7 @@ const faultEventsOf = ({ faults }: StressResult): ChartEvent[] =>
     name === 'outage' ? [] : { from, to, label: name },
   );
 
-/** Returns the periods without an acknowledged write. They are drawn apart from faults, which they may outlast. */
+/** Returns the gaps: periods without an acknowledged write. A gap may outlast its fault, so it is drawn separately. */
 const gapEventsOf = ({ gaps }: StressResult): ChartEvent[] =>
   gaps.map((gap) => ({ ...gap, label: '', kind: 'bad gap' }));
 
@@ -203,13 +203,13 @@ function statsTables({ stats }: StressResult): Table[] {
   return rows.length === 0 ? [] : [{ title: 'What was tried', head: ['what', 'count'], rows }];
 }
 
-/** The statistics that the stored format of a report spells differently. It calls data blobs "packs". */
+/** Maps the names of some statistics to their names in the stored report, which calls data blobs "packs". */
 const STORED_NAMES: Readonly<Record<string, string>> = {
   'data blobs written, at least': 'packs written, at least',
   'data blobs given up': 'packs given up',
 };
 
-/** The JSON that `timeline.json` and the page hold. That stored format has the statistics under the key `figures`. */
+/** Returns the JSON that is stored in `timeline.json` and in the page. There, the statistics are called `figures`. */
 export function storedReportOf({ stats, ...rest }: StressResult, seed: number): object {
   const entries = Object.entries(stats).map(([name, count]) => [STORED_NAMES[name] ?? name, count]);
   return { seed, ...rest, figures: Object.fromEntries(entries) };

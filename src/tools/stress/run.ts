@@ -27,11 +27,11 @@ import { type CallCounts, type FaultRecord, Timeline } from './timeline.ts';
 import type { OpenWorkload, Workload } from './workload.ts';
 
 export interface StressOptions {
-  /** The minimum duration. The run also continues until every fault has been injected once. */
+  /** The minimum duration. The run continues beyond it until every kind of fault has been injected once. */
   readonly seconds: number;
   /** Seeds the clients' choice of calls. */
   readonly seed: number;
-  /** An empty directory for histories. */
+  /** An empty directory for the history files, in which workloads record their calls and answers. */
   readonly directory: string;
   /** The workloads, which run concurrently. Default: the workload of the key-value store. */
   readonly workloads?: readonly OpenWorkload[];
@@ -81,7 +81,7 @@ export interface StressResult extends Readonly<HostWatch['found']> {
   readonly recorded: Recorded;
 }
 
-/** The exit code of `scriptorium verify` if the logs differ. Other failures mean that it could not compare them. */
+/** The exit code of `scriptorium verify` if the logs differ. Any other failure means that it could not compare them. */
 const VERIFY_FOUND_WRONG = 5;
 
 class Stress {
@@ -167,7 +167,7 @@ class Stress {
     }
   }
 
-  /** Returns why the cluster has halted, or null if it has not. No injected fault may cause a halt. */
+  /** Returns why the cluster has halted, or null if it has not. The cluster must survive every injected fault. */
   async #whyHalted(): Promise<string | null> {
     if (!this.#timeline.isHalted) return null;
     const { workers, access } = this.#target;
@@ -226,7 +226,7 @@ class Stress {
   }
 }
 
-/** Runs a stress test, and always ends `target`. Failures of the cluster are reported in the result, not thrown. */
+/** Runs a stress test, and always closes `target`. Failures of the cluster are reported in the result, not thrown. */
 export async function runStress(target: Target, options: StressOptions): Promise<StressResult> {
   try {
     return await new Stress(options, target).run();

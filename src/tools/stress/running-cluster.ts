@@ -13,8 +13,8 @@ import type { Target } from './target.ts';
 const PHASE_MILLIS = 2_000;
 
 /**
- * Returns an existing cluster as the target of a run. Rejects with BAD_OPTION unless its workers run `machine`, which
- * defaults to the key-value store.
+ * Returns an existing cluster as the target of a run. Rejects with BAD_OPTION unless the cluster's workers run
+ * `machine`, which defaults to the key-value store.
  */
 export async function joinCluster(
   clusterFile: string,
@@ -26,14 +26,15 @@ export async function joinCluster(
   if (machine) machine.checkRunsOn(status);
   else if (status.machine !== KEY_VALUE_STORE.name)
     refuse(
-      `these workers run ${status.machine}, and the calls are commands of the key-value store: nothing was written; give --machine`,
+      `these workers run ${status.machine}, not the key-value store, so nothing was written; ` +
+        'specify their state machine with --machine',
     );
   return {
     clusterFile,
     workers: [address, ...status.workers.map((worker) => worker.address)],
     access: contacts,
     tls,
-    // ../fleet/foreign-data.ts relies on this format to tell the keys of stress runs from users' keys.
+    // ../fleet/foreign-data.ts relies on this format to distinguish the keys of stress runs from users' keys.
     prefix: `stress-${randomHex(8)}:`,
     minFaults: 0,
     phase: (timeline, served) => timeline.watch(() => pause(PHASE_MILLIS).then(served)),

@@ -6,12 +6,12 @@ import { countsOf } from '../load/latencies.ts';
 import type { StressResult } from './run.ts';
 import type { FaultRecord } from './timeline.ts';
 
-/** Used in place of a fault's name for the time from the end of any fault until the cluster has recovered. */
+/** Stands in for a fault's name during a recovery: the time from the end of a fault until the cluster has recovered. */
 export const RECOVERY = 'recovery';
 
 /** One group of the calls that took at least as long as the 99th percentile. */
 export interface SlowShare {
-  /** When the calls ended: during the fault with this name, during a RECOVERY, or, if null, between faults. */
+  /** When the calls ended: the name of the fault at that time, RECOVERY during a recovery, or null between faults. */
   readonly fault: string | null;
   /** The group's fraction of all slow calls, from 0 to 1. */
   readonly share: number;

@@ -16,7 +16,7 @@ const KEYS_AT_ONCE = 1000;
 
 export type Caller = LogService & Pick<Client, 'close'>;
 
-/** How a call ended: with a result, or without one. `why` is then the code or the message of the error. */
+/** How a call ended. If it ended without a result, `why` is the error's code or message. */
 export type CallOutcome =
   | { readonly kind: 'answered'; readonly result: Result }
   | { readonly kind: 'unknown' | 'not-executed'; readonly why: string };
@@ -48,7 +48,7 @@ export function wordsOf(key: string, action: Action): readonly string[] {
   }
 }
 
-/** Translates a Redis reply into an outcome. Throws WrongAnswer if the action cannot have such a reply. */
+/** Translates a Redis reply into an outcome. Throws WrongAnswer if the reply is impossible for this action. */
 export function interpret(action: Action, reply: Reply): CallOutcome {
   if (reply instanceof Error) {
     if (/^(TRYAGAIN|CLUSTERDOWN) /.test(reply.message)) return { kind: 'not-executed', why: reply.message };
@@ -65,14 +65,14 @@ export function interpret(action: Action, reply: Reply): CallOutcome {
   return { kind: 'answered', result: action.kind === 'delete' ? reply === 1 : reply };
 }
 
-/** Like `interpret`, for the encoded answer to a query with one read. */
+/** Like `interpret`, but takes the encoded answer to a query that contains a single Redis command. */
 export const interpretRead = (action: Action, answer: Uint8Array): CallOutcome =>
   interpret(action, repliesToQuery(answer, 1)[0] as Reply);
 
 export class ClientAccess implements StoreAccess {
   readonly #client: Promise<Caller>;
 
-  /** `through` is a client, or the addresses of workers to connect to with the certificates in the directory `tls`. */
+  /** `through` is a client, or the addresses of workers to connect to. `tls` is the directory of the certificates. */
   constructor(through: Promise<Caller> | readonly string[], tls?: string) {
     this.#client = through instanceof Promise ? through : Client.connect({ workers: through, tls });
   }

@@ -25,21 +25,24 @@ export interface Servers {
   throughApplications?(): Caller;
 }
 
-/** Connects client `number` of a workload. If the nodes are embedded, odd numbers call through the applications. */
+/**
+ * Connects the client with the given `number` in a workload. If the nodes are embedded, odd-numbered clients call
+ * through the applications that embed them.
+ */
 export const callerOf = async (servers: Omit<Servers, 'access'>, number: number): Promise<Caller> =>
   (number % 2 === 1 ? servers.throughApplications?.() : undefined) ??
   (await Client.connect({ workers: servers.workers, tls: servers.tls }));
 
 export interface Target extends Servers {
   readonly clusterFile: string;
-  /** Part of every key that the run writes. No other user of the cluster may have keys that contain it. */
+  /** A string that every key written by the run contains. Other users of the cluster must not have it in their keys. */
   readonly prefix: string;
   /** The run continues until at least this many faults have occurred. */
   readonly minFaults: number;
   /**
-   * Runs one phase: injects a fault, if this target does so, and waits for the recovery. Resolves to the record of the
-   * fault, or to null if there was none. `served` resolves when the workloads have made further progress. `isValid`
-   * waits for the checks of all earlier phases, and resolves to whether they passed.
+   * Runs one phase: injects a fault and waits for the recovery. Resolves to the record of the fault, or to null if no
+   * fault was injected, as with some targets. `served` resolves when the workloads have made further progress.
+   * `isValid` waits for the checks of all earlier phases, and resolves to whether they passed.
    */
   phase(timeline: Timeline, served: () => Promise<void>, isValid: () => Promise<boolean>): Promise<FaultRecord | null>;
   /** Restores the archive into a new cluster, and calls `check` on that cluster. Present only with an archive. */

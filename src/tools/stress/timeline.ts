@@ -80,8 +80,8 @@ export class Timeline {
   }
 
   /**
-   * Waits for `time`, and records the longest outage meanwhile as a fault named `outage`. Returns that record, or null
-   * if there was no outage. This is for runs that inject no faults themselves.
+   * Waits until `time()` resolves, and records the longest outage during that wait as a fault named `outage`. Returns
+   * that record, or null if there was no outage. This is for runs that inject no faults themselves.
    */
   async watch(time: () => Promise<void>): Promise<FaultRecord | null> {
     const since = (this.#lastWriteMillis - this.#startMillis) / 1000;

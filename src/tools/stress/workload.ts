@@ -15,7 +15,7 @@ interface Failure {
 export interface WorkloadContext {
   readonly target: Target;
   readonly random: Random;
-  /** The directory for history files. */
+  /** The directory for the history files, in which workloads record their calls and answers. */
   readonly directory: string;
   /** Reports a call that has ended to the run's timeline. */
   readonly observe: (call: Call) => void;
@@ -23,7 +23,10 @@ export interface WorkloadContext {
   readonly fail: (failure: Failure) => void;
 }
 
-/** Each method rejects with WrongAnswer if a guarantee was broken, and with another error if it could not check. */
+/**
+ * A workload. Its checking methods reject with WrongAnswer if a guarantee was broken, and with another error if the
+ * check could not be made.
+ */
 export interface Workload {
   start(): void;
   /** Resolves when more writes have been acknowledged. The run waits for this between faults. */
@@ -32,7 +35,10 @@ export interface Workload {
   closePhase(): Promise<void>;
   /** Stops the clients, and checks the remaining calls. */
   finish(): Promise<void>;
-  /** Checks that old data is still there, in the target or in a restored cluster. Called after a valid `finish`. */
+  /**
+   * Checks that old data is still there, in the target or in a restored cluster. Called after `finish`, if the run is
+   * still valid.
+   */
   readAgain(servers: Servers): Promise<void>;
   stats(): Stats;
   /** Closes the clients, and never rejects. If `isValid`, the workload may also delete the data that it wrote. */

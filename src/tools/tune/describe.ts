@@ -60,8 +60,8 @@ function whyThisManyPerCall(report: TuneReport): string {
 }
 
 /**
- * Returns the conclusion about the servers' settings. The terminal and the page both take it from here, so they cannot
- * disagree. `advised` is the setting that the user should configure, or null if there is none.
+ * Returns the conclusion about the servers' settings. Both the terminal output and the HTML report use it, so they
+ * cannot disagree. `advised` is the setting that the user should configure, or null if there is none.
  */
 export function verdictOf({ abRun, applied, isRunning, goal }: TuneReport) {
   const kind = applied?.kind ?? abRun?.verdict.kind ?? 'unmeasured';
@@ -90,7 +90,8 @@ export function warningsOf({ othersShare, spread, isComplete, choice, goal, isRu
   const found = [...absences];
   if (!isComplete) found.push('The measurement ended before everything was tried. Give it more time.');
   if (!choice.isKept) found.push(`No load keeps ${goal?.text}. The chosen one has the lowest latency.`);
-  // Skip this warning for a cluster that was already running, because its servers would be counted as other programs.
+  // Warn if other programs used the processors. Skip this for a cluster that was already running, because its servers
+  // would count as other programs.
   if (!isRunning) found.push(...crowdingOf(othersShare));
   if (spread > NOISY_SPREAD)
     found.push(

@@ -9,7 +9,7 @@ interface LatencyGoal {
   readonly text: string;
 }
 
-/** Null means the highest throughput at any latency. */
+/** A latency limit, or null if the goal is the highest throughput at any latency. */
 export type Goal = LatencyGoal | null;
 
 export const MAX_THROUGHPUT = 'max-throughput';

@@ -1,6 +1,6 @@
 /**
  * Chooses the best load from the measurements of `scriptorium tune`. A load is a number of calls in flight and a number
- * of commands per call. To "keep" the goal means to meet the user's latency limit.
+ * of commands per call. The goal is the user's latency limit. In the names here, to "keep" the goal means to meet it.
  */
 import type { Latencies } from '../load/latencies.ts';
 import { type Goal, keeps } from './goal.ts';
@@ -25,11 +25,11 @@ export interface LoadChoice {
   readonly point: Point;
   /** The load with the highest throughput among those that meet the goal. */
   readonly best: Point;
-  /** False if no load meets the goal. Both points are then the load with the lowest latency. */
+  /** False if no load meets the goal. `point` and `best` are then both the load with the lowest latency. */
   readonly isKept: boolean;
 }
 
-/** A gain in throughput must exceed this share to justify more calls in flight, or another setting. */
+/** More calls in flight, or a change of settings, is recommended only if throughput rises by more than this share. */
 export const WORTH = 0.05;
 
 const inFlight = ({ outstanding, batch }: Point): number => outstanding * batch;
@@ -38,8 +38,9 @@ const minBy = (points: readonly Point[], metric: (point: Point) => number): Poin
   points.toSorted((left, right) => metric(left) - metric(right) || left.batch - right.batch)[0];
 
 /**
- * Among the loads that meet the goal, chooses the one with the fewest commands in flight that reaches 95 % of the best
- * throughput. By Little's law, that load has about the lowest latency. Returns null if `points` is empty.
+ * Chooses the load to recommend. The candidates are the loads that meet the goal and reach 95 % of the best throughput.
+ * The candidate with the fewest commands in flight wins, because by Little's law it has about the lowest latency.
+ * Returns null if `points` is empty.
  */
 export function chooseLoad(points: readonly Point[], goal: Goal): LoadChoice | null {
   const kept = points.filter(({ latencyMicros }) => keeps(goal, latencyMicros));
@@ -73,8 +74,9 @@ export const isSameLoad = (left: Load, right: Load): boolean =>
   left.outstanding === right.outstanding && left.batch === right.batch;
 
 /**
- * Returns whether a load has over four times as many calls in flight as its batch size needs for the best throughput.
- * Such a load is not worth measuring: its calls only queue, and it takes long to finish.
+ * Returns whether a load has far too many calls in flight: over four times the number that was enough for the best
+ * throughput at the same batch size. Such a load is not worth measuring: the extra calls only wait in a queue, and the
+ * measurement takes a long time.
  */
 export function isFarBeyond({ outstanding, batch }: Load, points: readonly Point[]): boolean {
   const enough = chooseLoad(

@@ -1,7 +1,7 @@
 /**
- * Builds the table of `scriptorium tune` that compares each setting with the defaults. It shows only relative changes.
- * The settings were measured at another time than the loads, so absolute values would seem to contradict the throughput
- * that the report gives for the chosen load.
+ * Builds the table of `scriptorium tune` that compares each setting with the defaults. The table shows only relative
+ * changes. `tune` measures the settings later than it measures the chosen load, and throughput varies over time. So
+ * absolute values would seem to contradict the throughput that the report gives for that load.
  */
 import type { Table } from '../../ops/web/report-page.ts';
 import { settingInWords } from './describe.ts';
@@ -18,7 +18,8 @@ export function settingsTableOf({ settings, abRun }: Pick<TuneReport, 'settings'
   const rows = settings.flatMap(({ setting, point }) => {
     if (setting === null || defaults === undefined) return [];
     const name = settingInWords(setting);
-    // The best of many rough measurements is biased upwards. That setting was measured again, so show the new result.
+    // The best of many rough measurements is biased upwards, so `tune` measures the best setting again (`abRun`). For
+    // that setting, show the second result.
     const again = abRun !== null && settingInWords(abRun.setting) === name ? abRun.verdict.ratio : null;
     const isSure = again !== null && Number.isFinite(again.max);
     return [

@@ -1,6 +1,6 @@
 /**
- * Lists the settings that `scriptorium tune` tries, and applies them to the servers of a cluster. A setting on test has
- * a lease: each server reverts it after LEASE_MILLIS. So a `tune` that crashes never leaves a test setting behind.
+ * Lists the settings that `scriptorium tune` tries, and applies them to the servers of a cluster. A setting under test
+ * has a lease: each server reverts it after LEASE_MILLIS. So a `tune` that crashes never leaves a test setting behind.
  */
 import { allEnded } from '../../base/concurrency.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -53,12 +53,14 @@ export async function serversOf(contacts: Contacts, mustKeep: boolean) {
     server.status ? { ...server, role: scribeIn(server) ? 'scribe' : 'worker' } : [],
   );
   return {
-    /** Applies a setting until its lease ends, in place of any earlier test setting. Null applies none. */
+    /**
+     * Applies a setting until its lease ends, in place of any earlier test setting. Null only removes the earlier one.
+     */
     async use(setting: Setting | null): Promise<void> {
       const own = (role: string) => asOptions(setting !== null && ownerOf(setting) === role ? setting : null);
       await allEnded(all.map(({ address, role }) => overrideSettings(address, contacts, own(role), LEASE_MILLIS)));
     },
-    /** Applies a setting without a lease, so that it lasts until a restart. Null removes all settings applied so. */
+    /** Applies a setting without a lease, so that it lasts until a restart. Null removes all such settings. */
     async keep(setting: Setting | null): Promise<void> {
       const owners = all.filter(({ role }) => setting === null || role === ownerOf(setting));
       await allEnded(owners.map(({ address }) => keepSettings(address, contacts, asOptions(setting))));

@@ -26,7 +26,7 @@ export function rangeOfMedian(values: readonly number[]): Range {
   const count = sorted.length;
   let outside = 0;
   let skipped = 0;
-  // The probability that exactly `skipped` of the tosses show one side.
+  // The probability that exactly `skipped` of the values lie below the true median.
   let exactly = 2 ** -count;
   while (2 * (outside + exactly) <= TOLERANCE) {
     outside += exactly;

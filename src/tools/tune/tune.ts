@@ -1,14 +1,15 @@
 /**
- * The core of `scriptorium tune`, which finds the load and the server settings that suit some hardware. A load is a
- * number of calls in flight and a number of commands per call. The steps are:
+ * The core of `scriptorium tune`, which finds the best load and the best server settings for the user's hardware. A
+ * load is a number of calls in flight and a number of commands per call. The steps are:
  *
  * 1. Measure a grid of loads, measure the best of them again, and choose one (load-choice.ts).
  * 2. Near that load, measure each setting of settings.ts.
  * 3. Compare the best setting with the defaults in alternating pairs, and test the difference (statistics.ts).
  * 4. If the user asked for it, apply a setting that is clearly better.
  *
- * Each candidate is measured in many short windows. In each round, all candidates get one window in turn, so that a
- * disturbance affects them all alike. describe.ts and page.ts present the report.
+ * Each candidate (a load or a setting) is measured in many short periods, called windows. In each round, every
+ * candidate gets one window, so that a disturbance affects all of them alike. describe.ts and page.ts present the
+ * report.
  */
 import { ScriptoriumError } from '../../base/errors.ts';
 import { median } from '../../base/statistics.ts';
@@ -54,15 +55,15 @@ export interface Tunable extends Subject {
 export interface TuneOptions {
   readonly subject: Tunable;
   /**
-   * Applies a setting so that it outlasts the tuning. If given, a clearly better setting is measured once more, and
-   * then passed to this function unless it turned out worse.
+   * Applies a setting so that it stays in force after the tuning. If this function is given, a setting that is clearly
+   * better than the defaults is measured once more. Unless it does worse that time, it is passed to this function.
    */
   readonly keep?: ((setting: Setting) => Promise<void>) | undefined;
   readonly goal: Goal;
   readonly valueBytes: number;
   /** The approximate duration of the whole tuning. */
   readonly seconds: number;
-  /** Aborting ends the measurement and keeps the results so far. Before the first result, it rejects with ABORTED. */
+  /** Aborting ends the measurement and keeps the results so far. If there are none, `run` rejects with ABORTED. */
   readonly signal: AbortSignal;
   onProgress(text: string): void;
   /**
@@ -80,7 +81,7 @@ interface SettingResult {
 
 interface Verdict {
   /**
-   * - `behind`: the defaults are clearly worse than the setting, which gains more than 5 %.
+   * - `behind`: the defaults are clearly worse than the setting, which raises the throughput by more than 5 %.
    * - `level`: the setting probably gains at most 5 %, and with 95 % confidence at most 10 %.
    * - `unsure`: the measurements vary too much to decide.
    */
@@ -110,14 +111,15 @@ interface Applied {
    */
   readonly kind: 'kept' | 'stored' | 'worse' | 'unconfirmed' | 'unknown';
   /**
-   * The throughput with the setting divided by that with the defaults, in the final measurement. Null if unmeasured.
+   * The throughput with the setting divided by the throughput with the defaults, in the final measurement. Null if that
+   * measurement has no result.
    */
   readonly ratio: number | null;
 }
 
 export interface TuneReport extends Pick<Tunable, 'workload' | 'isRunning'> {
   readonly schema: number;
-  /** Null means the highest throughput at any latency. */
+  /** The latency goal. Null means that the tuning sought the highest throughput at any latency. */
   readonly goal: Goal;
   readonly valueBytes: number;
   readonly points: readonly Point[];
@@ -137,7 +139,7 @@ export interface TuneReport extends Pick<Tunable, 'workload' | 'isRunning'> {
   readonly othersShare: number;
   /** How much the throughput of the chosen load varied from round to round, as a share of its median. */
   readonly spread: number;
-  /** False if the time was over before everything was measured once, or if the user ended the measurement. */
+  /** False if time ran out before everything was measured once, or if the user ended the measurement. */
   readonly isComplete: boolean;
   readonly environment: Environment;
 }
@@ -149,7 +151,7 @@ const CONTENDERS_UNTIL = 0.5;
 const SETTINGS_UNTIL = 0.68;
 /** The final measurement before a setting is applied extends the total duration by this share. */
 const APPLY_PART = 0.2;
-/** A confidence interval needs this many pairs, so they are measured even if the time is over. */
+/** A confidence interval needs this many pairs of windows, so they are measured even if time has run out. */
 const MIN_PAIRS = 6;
 
 /** The bounds of a window's length. Within them, windows are shortened so that at least MIN_ROUNDS rounds fit. */
@@ -157,12 +159,13 @@ const LONGEST_WINDOW_SECONDS = 0.6;
 const SHORTEST_WINDOW_SECONDS = 0.02;
 const MIN_ROUNDS = 3;
 /**
- * A window lasts at least as long as this many consecutive calls. On a slow network it would otherwise see no answer.
+ * A window lasts at least as long as this many consecutive calls take. On a slow network, a shorter window could end
+ * before any answer arrives.
  */
 const CALLS_IN_WINDOW = 4;
 /** The length of the unmeasured warm-up before each window, as a share of the window. */
 const SETTLING_PART = 0.4;
-/** The length of the load that finds the bottleneck, as a share of the total duration. */
+/** The duration of the extra run that finds the bottleneck, as a share of the total duration. */
 const LIMIT_PART = 0.01;
 
 const BATCHES = [1, 8, 64, 512];
@@ -213,7 +216,7 @@ class Series {
     return this.#windows.map(({ recorded }) => (failedCalls(recorded) === 0 ? recorded.throughput : 0));
   }
 
-  /** The medians of the least disturbed windows. Null unless some window had answers and no failed call. */
+  /** The medians of the windows in `#counting`. Null if every window had a failed call or no answer. */
   get point(): Point | null {
     const counting = this.#counting;
     if (counting.length === 0) return null;
@@ -248,7 +251,7 @@ export class Tuning {
   readonly #options: TuneOptions;
   readonly #failed = new AbortController();
   readonly #signal: AbortSignal;
-  /** The targets, indexed by batch size. They are cached because each prepares a mebibyte of values. */
+  /** The `Target` that makes the calls, by batch size. Targets are cached because each prepares 1 MiB of values. */
   readonly #targets: Target<unknown>[] = [];
   /** The servers' counters before each round. They reveal a server that was down for only part of the tuning. */
   readonly #readings: (readonly Reading[])[] = [];
@@ -265,7 +268,7 @@ export class Tuning {
 
   async run(): Promise<TuneReport> {
     const { subject, goal, valueBytes, seconds } = this.#options;
-    const environment = describeEnvironment(subject.system); // before our own work raises the load average
+    const environment = describeEnvironment(subject.system); // before the tuning itself raises the load average
     const hardware = await subject.system.hardware();
     const quorum = lastOfQuorum(hardware, ({ disk, link }) => (disk?.p50Micros ?? 0) + (link?.roundTripMicros ?? 0));
     this.#fitWindowTo((quorum?.cost ?? 0) + (hardware.load.link?.roundTripMicros ?? 0));
@@ -280,8 +283,8 @@ export class Tuning {
       const isNew = load.batch === 1 && point === null; // show the whole curve for single commands
       return isNew || !isFarBeyond(load, swept());
     });
-    // The best of many measurements is biased upwards. So measure all loads near the best again, and use only the new
-    // results. If those are lower, further loads may now be near the best, and are measured too.
+    // The highest of many noisy results is probably too high. So measure all loads near the best again, and use only
+    // the new results. If those results are lower, further loads may now be near the best, and are measured too.
     const again = loads.map((load) => new Series(load));
     const isContender = ({ load }: Series): boolean =>
       contendersOf(latestPoints(swept(), again), goal).some((point) => isSameLoad(point, load));
@@ -295,7 +298,7 @@ export class Tuning {
     );
     if (choice === null && this.#failed.signal.aborted) throw this.#failed.signal.reason;
     if (choice === null)
-      throw new ScriptoriumError('ABORTED', 'ended before anything was measured: there is no report');
+      throw new ScriptoriumError('ABORTED', 'the tuning ended before anything was measured, so there is no report');
     // The chosen load has just enough calls in flight to saturate the defaults, so a better setting could not show its
     // gain there. Compare the settings with twice as many calls, if that load still meets the goal.
     const twice = points.find((it) => isSameLoad(it, { ...choice.point, outstanding: 2 * choice.point.outstanding }));
@@ -330,7 +333,8 @@ export class Tuning {
 
   /**
    * Measures a setting against the defaults once more, and applies it unless it is worse. Returns null if the option
-   * `keep` is absent. Until the last step the setting is only leased, so the servers revert it if this process dies.
+   * `keep` is absent. Until `keep` is called, the servers use the setting only for a limited time (LEASE_MILLIS), so
+   * they revert it if this process dies.
    */
   async apply(load: Load, setting: Setting): Promise<Applied | null> {
     const { keep, onProgress } = this.#options;
@@ -343,7 +347,10 @@ export class Tuning {
     return { kind: (await this.#attempt(() => keep(setting))) === null ? 'unknown' : 'kept', ratio };
   }
 
-  /** Makes the shortest window long enough for several calls, but at most half as long as the lease of a setting. */
+  /**
+   * Sets the minimum length of a window to the time of several calls. That minimum is capped at half of LEASE_MILLIS,
+   * the time after which the servers revert a setting.
+   */
   #fitWindowTo(callMicros: number): void {
     const seconds = Math.min((CALLS_IN_WINDOW * callMicros) / 1e6, LEASE_MILLIS / 2000);
     this.#shortestWindow = Math.max(SHORTEST_WINDOW_SECONDS, seconds);
@@ -445,7 +452,7 @@ export class Tuning {
     }
   }
 
-  /** Adds a window to the series, unless the measurement is aborted meanwhile. */
+  /** Measures one window, and adds it to the series unless the tuning was aborted during the window. */
   async #measure(series: Series, warmupSeconds: number, seconds: number): Promise<void> {
     const { subject } = this.#options;
     const { load } = series;

@@ -1,7 +1,7 @@
 /**
- * Builds consecutive batches of log entries in one reused buffer, for `DurableLog`. For each batch, call `begin` and
- * then `add` for each entry. Then call `close`, pass `bytes` to the journal, and call `clear` to reuse the buffer. The
- * native journal adds the checksums. The caller must keep each batch within MAX_BATCH_BYTES.
+ * Builds consecutive batches of log entries in one reused buffer, for `DurableLog`. For each batch, call `begin`, and
+ * then `add` for each entry. After the last batch, call `close`, pass `bytes` to the journal, and call `clear` to reuse
+ * the buffer. The native journal adds the checksums. The caller must keep each batch within MAX_BATCH_BYTES.
  */
 import { assert } from '../../core/assert.ts';
 import { MAX_BATCH_BYTES } from '../../core/limits.ts';

@@ -7,8 +7,8 @@
  *   40 u32 count ≥ 1     44 u32 sectionBytes   48 u32 CRC32C of the section   52 u32 CRC32C of bytes [0, 52)
  *   56 section: exactly `count` entries, encoded as in entries.ts
  *
- * Two kinds of batches have a special section. A no-op batch stores a single entry, even if its `count` makes it use up
- * several indexes. A bulk batch holds an out-of-line value or the plan of a data blob, in the format of bulk.ts.
+ * Two kinds of batches have a special section. A no-op batch stores a single entry, but occupies `count` indexes of the
+ * log. A bulk batch holds an out-of-line value or the plan of a data blob, in the format of bulk.ts.
  */
 
 import { crc32c } from '../../base/addon/addon.ts';
@@ -66,7 +66,7 @@ const SECTION_BYTES_OFFSET = 44;
 const SECTION_CRC_OFFSET = 48;
 const HEADER_CRC_OFFSET = 52;
 const TWO_32 = 2 ** 32;
-/** Kinds of batches. A batch header stores a position in this list, so add new kinds only at the end. */
+/** Kinds of batches. A batch header stores its kind as a position in this list, so add new kinds only at the end. */
 const KINDS: readonly BatchKind[] = [
   'noop',
   'command',
@@ -82,7 +82,7 @@ const EMPTY_ENTRY = encodeEntry(new Uint8Array(0));
 
 export interface BatchHeader {
   readonly kind: BatchKind;
-  /** Number of the log that the batch belongs to. Default 0, the only log that is sent over the network. */
+  /** The number of the sublog that the batch belongs to. The default is 0, the only sublog sent over the network. */
   readonly sublog?: number;
   readonly term: Term;
   readonly firstIndex: Index;
@@ -163,7 +163,7 @@ const withStub = (batch: Batch): Batch =>
 
 function checkSectionBytes(bytes: number): void {
   if (bytes <= MAX_SECTION_BYTES) return;
-  throw new ScriptoriumError('TOO_LARGE', `a batch section of ${bytes} bytes; the limit is ${MAX_SECTION_BYTES}`);
+  throw new ScriptoriumError('TOO_LARGE', `a batch section has ${bytes} bytes; the limit is ${MAX_SECTION_BYTES}`);
 }
 
 /** Writes the header and both checksums of a batch. `bytes` already holds the section. */
@@ -194,7 +194,7 @@ export function writeBatchHeader(
   putU32(bytes, offset + 44, byteLength - BATCH_HEADER_BYTES);
 }
 
-/** Encodes the no-op batch that a new leader appends first (R11). With a `count`, it uses up that many indexes. */
+/** Encodes the no-op batch that a new leader appends first (R11). The batch occupies `count` indexes of the log. */
 export const encodeNoopBatch = (place: BatchPlace, count = 1): Batch =>
   encodeBatch({ ...place, kind: 'noop', count, section: EMPTY_ENTRY });
 
@@ -244,13 +244,13 @@ export const batchSection = (batchBytes: Uint8Array): Uint8Array => batchBytes.s
 
 /** Decodes the batch at `offset`. The result contains views of `bytes`. Throws BAD_BATCH if the batch is invalid. */
 export function decodeBatch(bytes: Uint8Array, offset = 0): Batch {
-  if (bytes.length - offset < BATCH_HEADER_BYTES) throw badBatch('it ends inside its header');
+  if (bytes.length - offset < BATCH_HEADER_BYTES) throw badBatch('its header is truncated');
   const reader = new ByteReader(bytes, offset, offset + BATCH_HEADER_BYTES);
-  if (reader.u32() !== MAGIC) throw badBatch('its magic is wrong');
+  if (reader.u32() !== MAGIC) throw badBatch('its magic number is wrong');
   if (reader.u8() !== VERSION) throw badBatch('it is of another version');
   const kind = KINDS[reader.u8()];
   if (kind === undefined || reader.u16() !== 0) throw badBatch('its kind or flags are unknown');
-  if (integer(reader) !== 0) throw badBatch('it is of a sublog this build does not serve');
+  if (integer(reader) !== 0) throw badBatch('its sublog must be 0');
   const term = integer(reader);
   const firstIndex = integer(reader);
   const timestampMillis = integer(reader);
@@ -258,10 +258,10 @@ export function decodeBatch(bytes: Uint8Array, offset = 0): Batch {
   const sectionBytes = reader.u32();
   const sectionCrc = reader.u32();
   if (crc32c(bytes, offset, offset + HEADER_CRC_OFFSET) !== reader.u32()) throw badBatch('its header is damaged');
-  if (sectionBytes > MAX_SECTION_BYTES) throw badBatch('it is beyond the size limit');
+  if (sectionBytes > MAX_SECTION_BYTES) throw badBatch('it exceeds the size limit');
   const sectionStart = offset + BATCH_HEADER_BYTES;
   const end = sectionStart + sectionBytes;
-  if (end > bytes.length) throw badBatch('it ends inside its section');
+  if (end > bytes.length) throw badBatch('its section is truncated');
   if (crc32c(bytes, sectionStart, end) !== sectionCrc) throw badBatch('its section is damaged');
   const batch: Batch = { kind, term, firstIndex, count, timestampMillis, bytes: bytes.subarray(offset, end) };
   checkSense(batch);
@@ -277,9 +277,9 @@ export function decodeBatch(bytes: Uint8Array, offset = 0): Batch {
 
 /** Reads a batch's first index and entry count. Verifies no checksum. Throws BAD_BATCH if no batch is at `offset`. */
 function readBatchPlace(bytes: Uint8Array, offset: number): Pick<BatchHeader, 'firstIndex' | 'count'> {
-  if (bytes.length - offset < BATCH_HEADER_BYTES) throw badBatch('it ends inside its header');
+  if (bytes.length - offset < BATCH_HEADER_BYTES) throw badBatch('its header is truncated');
   const view = new DataView(bytes.buffer, bytes.byteOffset + offset, BATCH_HEADER_BYTES);
-  if (view.getUint32(0, true) !== MAGIC) throw badBatch('its magic is wrong');
+  if (view.getUint32(0, true) !== MAGIC) throw badBatch('its magic number is wrong');
   return { firstIndex: view.getUint32(24, true) + view.getUint32(28, true) * TWO_32, count: view.getUint32(40, true) };
 }
 
@@ -303,7 +303,7 @@ function checkSense(batch: Batch): void {
   const stored = batch.kind === 'noop' ? 1 : batch.count;
   const found = isBulk(batch.kind) ? 1 : countEntries(batchSection(batch.bytes), true);
   if (found !== stored) throw badBatch('its entries do not match its entry count');
-  if (!isLoad(batch.kind) && stored !== 1) throw badBatch('its kind holds exactly one entry');
+  if (!isLoad(batch.kind) && stored !== 1) throw badBatch('a batch of this kind must have exactly one entry');
 }
 
 function readRestoreMark(batch: Batch): RestoreMark {
@@ -316,7 +316,7 @@ function readSkipped(batch: Batch): Index {
   const reader = new ByteReader(batchSection(batch.bytes).subarray(ENTRY_HEADER_BYTES));
   const skipped = integer(reader);
   asBadBatch(() => reader.end());
-  if (skipped === 0 || skipped >= batch.firstIndex) throw badBatch('it skips no earlier entry');
+  if (skipped === 0 || skipped >= batch.firstIndex) throw badBatch('the entry to skip must precede the batch');
   return skipped;
 }
 
@@ -349,17 +349,19 @@ const badBatch = (why: string): ScriptoriumError => new ScriptoriumError('BAD_BA
 export function checkAdjacent(prev: EntryId | null, batches: readonly Batch[]): EntryId {
   let end = prev;
   for (const batch of batches) {
-    if (end !== null && batch.firstIndex !== end.index + 1) throw badFrame('batches that do not follow each other');
-    if (end !== null && batch.term < end.term) throw badFrame('batches whose terms go back');
+    if (end !== null && batch.firstIndex !== end.index + 1) throw badFrame('its batches are not consecutive');
+    if (end !== null && batch.term < end.term) throw badFrame('the terms of its batches decrease');
     end = { index: lastIndex(batch), term: batch.term };
   }
   return end ?? { index: 0, term: 0 };
 }
 
 /**
- * Returns `batch` shortened to end at `index`, which must not be below its first index. If the cut falls inside a
- * client's call, the count in that call's session header is reduced. The call cannot be dropped as a whole, because a
- * client combines the commands of unrelated callers into one call.
+ * Returns `batch` shortened to end at `index`, which must not be below its first index.
+ *
+ * One call of a client may span several entries, and its session header says how many. If the cut falls inside a call,
+ * that count is reduced. Dropping the whole call would be wrong, because a client combines the commands of unrelated
+ * callers into one call.
  */
 export function cutBatch(batch: Batch, index: Index): Batch {
   if (lastIndex(batch) <= index) return batch;
@@ -403,7 +405,7 @@ export class BatchCursor {
       this.#enterBatch();
     }
     const length = entryLength(this.#bytes, this.#offset);
-    if (length < 0) throw new ScriptoriumError('BAD_BATCH', 'an entry leads past the end of what was read');
+    if (length < 0) throw new ScriptoriumError('BAD_BATCH', 'an entry extends past the end of the data that was read');
     const start = commandStart(this.#bytes, this.#offset);
     this.#offset += ENTRY_HEADER_BYTES + length;
     this.#left -= 1;

@@ -3,12 +3,12 @@
  * out-of-line value, or the plan from which scribes assemble a data blob. Other readers of the log get a *stub*, which
  * is the same batch without the content.
  *
- * The batch has one entry. It consists of a place (u64 data blob id, u32 offset, u32 length), the u32 CRC32C of that
- * place, and the content. Their meaning depends on the kind of the batch:
+ * The batch has one entry, which consists of a *place* (u64 data blob id, u32 offset, u32 length), the u32 CRC32C of
+ * that place, and the content. The meaning of place and content depends on the kind of the batch:
  *
- * - `outOfLineValue`: the content is a piece, which is a run of 4 KiB blocks and their checksums (blob.ts). The
- *   checksums are salted with `toggleSalt`. The place says where these blocks belong in which data blob. A batch
- *   with data blob 0 and no content only closes the data blob that is currently being filled.
+ * - `outOfLineValue`: the content is a piece, which is a run of 4 KiB blocks and their checksums. The checksums are
+ *   salted with the blocks' position (`toggleSalt` in blob.ts). The place says where the blocks belong, and in which
+ *   data blob. As a special case, a batch with the data blob id 0 and no content closes the data blob being filled.
  * - `plan`: the content is a plan (data-blob-plan.ts). The place has the data blob's id and the plan's length.
  */
 import { crc32c } from '../../base/addon/addon.ts';
@@ -24,7 +24,8 @@ const CHECKSUM_OFFSET = ENTRY_HEADER_BYTES + PLACE_BYTES;
 /** Bytes in the section of a bulk batch before the content: the entry's length, the place and its checksum. */
 export const BULK_HEAD_BYTES = CHECKSUM_OFFSET + 4;
 /**
- * An out-of-line value is sent and logged in pieces of this size, which stay below 1 MiB with checksums and headers.
+ * An out-of-line value is sent and logged in pieces of this size. With its checksums and headers, a piece stays below
+ * 1 MiB.
  */
 export const OUT_OF_LINE_PIECE_BYTES = 255 * BLOB_BLOCK_BYTES;
 

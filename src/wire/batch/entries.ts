@@ -2,7 +2,7 @@
  * The format of an entry section, which is the list of log entries in a proposal or a batch. Each entry is a
  * little-endian u32 length followed by that many bytes. The two highest bits of the length are flags that announce
  * optional fields before the command, in this order:
- *
+ * optional fields before the command, in this order:
  * - Bit 31: a session header (session-header.ts). The first entry of a client's call has it.
  * - Bit 30: the *place* of the command's out-of-line value: u64 data blob id, u32 offset, u32 length. Only a leader
  *   adds a place.
@@ -66,12 +66,12 @@ export class EntryWriter {
   }
 
   /**
-   * Encodes one log entry at the end of the buffer. `session` belongs to the first entry of a call. Throws TOO_LARGE if
-   * the entry is longer than MAX_ENTRY_BYTES.
+   * Encodes one log entry at the end of the buffer. Pass `session` only for the first entry of a client's call. Throws
+   * TOO_LARGE if the entry is longer than MAX_ENTRY_BYTES.
    */
   append(entry: Uint8Array, session: SessionHeader | null = null): void {
     if (entry.length > MAX_ENTRY_BYTES) {
-      throw new ScriptoriumError('TOO_LARGE', `a command of ${entry.length} bytes; the limit is ${MAX_ENTRY_BYTES}`);
+      throw new ScriptoriumError('TOO_LARGE', `a command has ${entry.length} bytes; the limit is ${MAX_ENTRY_BYTES}`);
     }
     const head = session === null ? 0 : SESSION_HEADER_BYTES;
     const start = this.#reserve(ENTRY_HEADER_BYTES + head + entry.length);
@@ -160,7 +160,7 @@ export function encodeEntry(entry: Uint8Array): Uint8Array {
 export function countEntries(section: Uint8Array, allowsOutOfLineValues = false): number {
   let offset = 0;
   let count = 0;
-  /** Value of `count` after the last entry of the current call. */
+  /** The value that `count` will have after the last entry of the current client call. */
   let callEnd = 0;
   while (offset < section.length) {
     const length = entryLength(section, offset);
@@ -195,7 +195,7 @@ export function* iterateEntries(section: Uint8Array): Generator<Uint8Array, void
   let offset = 0;
   while (offset < section.length) {
     const length = entryLength(section, offset);
-    if (length < 0) throw new ScriptoriumError('BAD_BATCH', 'an entry leads past the end of its section');
+    if (length < 0) throw new ScriptoriumError('BAD_BATCH', 'an entry extends past the end of its section');
     const start = commandStart(section, offset);
     offset += ENTRY_HEADER_BYTES + length;
     yield section.subarray(start, offset);
@@ -203,8 +203,8 @@ export function* iterateEntries(section: Uint8Array): Generator<Uint8Array, void
 }
 
 /**
- * Returns the length of the entry at `offset` with its session header, if any. Returns -1 if the entry is incomplete,
- * or if its command is longer than MAX_ENTRY_BYTES.
+ * Returns the length of the entry at `offset`, including its session header and place but not its length field. Returns
+ * -1 if the entry is incomplete, or if its command is longer than MAX_ENTRY_BYTES.
  */
 export function entryLength(section: Uint8Array, offset: number): number {
   if (section.length - offset < ENTRY_HEADER_BYTES) return -1;

@@ -2,9 +2,9 @@
  * The binary format of a `ReplayNote` (core/types.ts). A leader logs such notes, for example a hash of its state, so
  * that other workers can detect that they compute different results.
  *
- * A note is the only entry of a synthetic batch. That kind of batch otherwise carries benchmark load, so scribes,
- * readers of the log and older versions already ignore it. The entry is "SREPLAY1", a u8 kind, and the fields of that
- * kind.
+ * A note is the only entry of a synthetic batch. Synthetic batches otherwise carry benchmark load, which scribes,
+ * readers of the log and older versions do not interpret, so they ignore notes too. The entry consists of the text
+ * "SREPLAY1", a u8 for the kind of note, and the fields of that kind.
  */
 import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
 import type { ReplayNote } from '../../core/types.ts';

@@ -1,7 +1,8 @@
 /**
  * The session header precedes the first command of a client's call. It numbers the call, so that a call that is sent
- * twice takes effect only once. Format, little-endian: `u48 session, u32 key, u48 sequence, u32 sequence - firstOpen,
- * u32 count`.
+ * twice takes effect only once. Its format, in little-endian order:
+ *
+ *   u48 session | u32 key | u48 sequence | u32 (sequence - firstOpen) | u32 count
  */
 import { u32At } from '../byte-reader.ts';
 
@@ -15,7 +16,7 @@ export interface SessionHeader {
   readonly key: number;
   /** Number of the call in its session, at least 1. */
   readonly sequence: number;
-  /** Lowest number of a call that the client still waits for. Answers to earlier calls can be forgotten. */
+  /** The lowest `sequence` for which the client still awaits an answer. Answers to earlier calls can be forgotten. */
   readonly firstOpen: number;
   /** Number of log entries of the call. */
   readonly count: number;

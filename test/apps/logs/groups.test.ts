@@ -279,7 +279,7 @@ test('the status lists stopped groups first, and then the groups that lag most',
   await small.truncatePrefix(1);
   const lines = describeGroups(await groupSummary((query) => local.service.read(query))());
   assert.deepEqual(lines.toSpliced(3, 17), [
-    'group slow of small: lag 1, 0 pending, STOPPED: 1 trimmed under it; call skipTrimmed()',
+    'group slow of small: lag 1, 0 pending, STOPPED: 1 trimmed before being processed; call skipTrimmed()',
     'group mail of jobs: lag 30, 2 pending',
     'group from-2 of jobs: lag 29, 0 pending',
     'and 6 other groups',

@@ -197,7 +197,7 @@ describe('appends of a few KiB', () => {
     await world.pass(300);
     assert.equal(world.flusher.admit(1), null);
     world.flusher.expectSmall(2 ** 40);
-    assert.match(world.flusher.admit(1)!, /wait to be merged/);
+    assert.match(world.flusher.admit(1)!, /wait to be compacted/);
     await world.pass(4000);
     assert.equal(world.flusher.admit(1), null);
     assert.notDeepEqual(world.catalog.writing, [], 'merging goes on');

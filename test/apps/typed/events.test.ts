@@ -51,7 +51,7 @@ test('an event that JSON cannot hold fails its command', () => {
 test('a declared log cannot have the name of a method of the client', () => {
   const running = new Running(till);
   const methods = Object.getOwnPropertyNames(Object.getPrototypeOf(machineClient(running.service).logs));
-  for (const name of methods) assert.throws(() => declaring({ [name]: 'bytes' }), /is taken/);
+  for (const name of methods) assert.throws(() => declaring({ [name]: 'bytes' }), /is reserved/);
 });
 
 test('a declared log needs a Standard Schema', () => {

@@ -89,7 +89,7 @@ test('a worker explains how to install Redis when the program is missing', async
   context.after(() => cluster.end());
   await assert.rejects(cluster.startWorker('w1'), {
     code: 'BAD_OPTION',
-    message: /^w1: there is no no-such-server; install Redis 7/,
+    message: /^w1: cannot find no-such-server; install Redis 7/,
   });
 });
 

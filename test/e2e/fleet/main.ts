@@ -55,7 +55,7 @@ async function lifecycle(hosts: Hosts): Promise<void> {
   await hosts.run(vm3, 'chmod +x /usr/local/bin/uname');
   await refused(UP, 4, /plain@vm2: plain may not write/, /vm3: this package has no journal for linux-s390x-glibc/);
   await hosts.run(vm2, sh`chmod 777 ${DIRECTORY}`);
-  await refused(UP, 1, /vm2: another user there could swap/);
+  await refused(UP, 1, /vm2: another user of the host could replace/);
   await hosts.run(vm2, sh`chmod 755 ${DIRECTORY}`);
   assert.equal(existsSync(local('fleet')), false);
   await hosts.run(vm2, sh`chown plain ${DIRECTORY}`);
@@ -99,7 +99,7 @@ async function lifecycle(hosts: Hosts): Promise<void> {
   writeFileSync(local('fleet/settings.toml'), '[scribe]\nheartbeat = 1\n');
   await refused('fleet upgrade', 2, /heartbeat/, /No server was restarted/);
   writeFileSync(local('fleet/settings.toml'), '[scribe]\nadmin = "0.0.0.0:7101"\n');
-  await refused('fleet upgrade', 4, /vm1: scribe a does not run.*PORT_IN_USE.*again/);
+  await refused('fleet upgrade', 4, /vm1: scribe a is not running.*PORT_IN_USE.*again/);
   writeFileSync(local('fleet/settings.toml'), '[worker]\nmax-batch-bytes = 65536\n');
   await hosts.run(vm2, `pkill -9 -f '[ ]scribe .*--dir'`); // a server that is not running must be upgraded too
   assert.match(await operator.run('fleet upgrade'), /upgraded 6 servers/);

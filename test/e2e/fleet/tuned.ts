@@ -21,7 +21,7 @@ export async function tuned(hosts: Hosts): Promise<void> {
 
   const apply = `tune ${CLUSTER} --apply --seconds 40 --value-bytes 64`;
   writeFileSync(join(home, 'settings.toml'), `${MINE}snapshot-log-mib = 64\n`);
-  assert.match((await operator.start(apply).finished).stderr, /run fleet upgrade.*Nothing was measured/);
+  assert.match((await operator.start(apply).finished).stderr, /run `fleet upgrade`.*Nothing was measured/);
   writeFileSync(join(home, 'settings.toml'), MINE);
   const [, option, value] = /^Applied (\w+) (\d+).*outlasts restarts/m.exec(await operator.run(apply))!;
   assert.match(await operator.run('fleet upgrade'), /already/);

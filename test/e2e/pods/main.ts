@@ -334,7 +334,7 @@ const ROUNDS: Readonly<Record<string, () => Promise<void>>> = {
       mkdirSync(volume);
     }
     await startAll();
-    for (const scribe of lost) await untilSays(scribe, /are lost, and the others are no quorum/);
+    for (const scribe of lost) await untilSays(scribe, /are lost, and the other scribes cannot form a quorum/);
     assert.deepEqual((await statuses()).map(({ state }) => state).sort(), ['not-member', 'not-member', 'ok']);
     assert.deepEqual(await Promise.all(lost.map((scribe) => scribe.stop('SIGTERM'))), [0, 0]);
     await Promise.all(pods.map((pod) => pod.stop()));

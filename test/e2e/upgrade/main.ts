@@ -96,7 +96,10 @@ class Rolling {
     await this.lead(young, current, { id: old, version: previous });
     await this.restart(old, previous);
     await this.archiveIsRefused(new RegExp(`worker ${old} speaks`));
-    assert.match((await this.run(current, 'status')).stdout, /not all servers speak .* going back .* is possible/);
+    assert.match(
+      (await this.run(current, 'status')).stdout,
+      /not all servers speak .* a downgrade to protocol .* is possible/,
+    );
   }
 }
 
@@ -207,7 +210,7 @@ async function rehearse(machine: string, previous: Build, current: Build): Promi
     await change(current, 'a', 'b', 'c', 'w1', 'w2');
     await rolling.setArchive();
     await load.more();
-    assert.match((await rolling.run(current, 'status')).stdout, /no going back/);
+    assert.match((await rolling.run(current, 'status')).stdout, /a downgrade to an older one is not possible/);
     say('upgraded again, and the archive is on');
     await latecomers(cluster, rolling, previous, current);
     say('latecomers were refused');

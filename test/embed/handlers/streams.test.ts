@@ -213,7 +213,7 @@ test('a stop ends live reads cleanly, and answers an append in flight', { timeou
   const stopped = node.stop();
   assert.equal((await ask(node.admin(), '/readyz')).status, 503);
   await stopped;
-  assert.doesNotMatch(warnings.join(), /stops before/);
+  assert.doesNotMatch(warnings.join(), /stopping the node although/);
   assert.equal((await append).status, 204);
   for (const response of events) assert.match(await response.text(), /^event: control/);
   for (const { status } of await polls) assert.equal(status, 204);

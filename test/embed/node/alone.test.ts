@@ -143,6 +143,6 @@ test('a program that restarts the node and then stops it', async (context) => {
   });
   await context.test('prints only warnings, among them the error of an onStop function', () => {
     assert.match(stderr, /^(scriptorium node warning: .*\n)+$/, 'only warnings are printed; a busy host may add some');
-    assert.match(stderr, /a function of onStop has thrown \{ error: 'no server' \}/);
+    assert.match(stderr, /an onStop callback threw an error \{ error: 'no server' \}/);
   });
 });

@@ -54,14 +54,14 @@ test('a stop waits for the leader task, even if onStop functions throw or call s
   await turns();
   finishing.resolve();
   await Promise.all([stopped, node.stop()]);
-  assert.deepEqual(events, ['a function of onStop has thrown', 'finished', 'stopped']);
+  assert.deepEqual(events, ['an onStop callback threw an error', 'finished', 'stopped']);
 });
 
 test('a stop gives up waiting after drainMillis, with a warning', async (context) => {
   const { node, events } = open(context);
   node.onStop(() => {});
   await node.stop({ drainMillis: 1 });
-  assert.deepEqual(events, ['the node stops before all calls, consumers and tasks have ended', 'stopped']);
+  assert.deepEqual(events, ['stopping the node although some calls, consumers or tasks have not finished', 'stopped']);
 });
 
 test('a stop rejects a pending `ready` instead of waiting for it', async (context) => {
@@ -83,7 +83,7 @@ test('`ready` warns and keeps waiting, unless it has a deadline or the error is 
   await assert.rejects(node.ready({ deadlineMillis: 1 }), { code: 'NO_QUORUM' });
   await assert.rejects(node.ready(), { code: 'HALTED' });
   await node.ready();
-  assert.deepEqual(events, Array(2).fill('ready() still waits'));
+  assert.deepEqual(events, Array(2).fill('ready() is still waiting'));
 });
 
 test('`ready` rejects with the reason when the node fails', async (context) => {
@@ -107,7 +107,7 @@ test('a leader task that ignores its abort signal', async (context) => {
   });
   await context.test('is reported as failing', () => {
     context.mock.timers.tick(10_000);
-    assert.match(String(events.splice(0)), /goes on although its signal is aborted/);
+    assert.match(String(events.splice(0)), /is still running although its signal is aborted/);
   });
   await context.test('runs for the current term once its earlier run has ended', async () => {
     hanging.resolve();

@@ -49,7 +49,7 @@ test('startNode refuses, before it reaches a peer or creates its directory,', as
   await refuses('settings for named logs', /takes no settings/, () =>
     startNode({ ...place, machine: NAMED_LOGS, settings: { priceCents: 5 } }),
   );
-  await refuses("settings that contain the cluster's secret", /they have the secret/, () =>
+  await refuses("settings that contain the cluster's secret", /they contain the secret/, () =>
     startNode({ ...place, machine: SHOP, settings: { priceCents: 5, secret } }),
   );
 });

@@ -190,7 +190,7 @@ test('N10: a scribe closes and refuses the link of a worker whose authority it n
   await scribe.untilCount('up', 1);
   writeFileSync(join(directory, 'ca.crt'), next.certificate);
   await scribe.untilCount('down', 1);
-  await untilLogged(scribe, /no handshake/);
+  await untilLogged(scribe, /handshake failed/);
   assert.equal(scribe.count('up'), 1);
 });
 

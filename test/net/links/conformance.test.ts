@@ -474,7 +474,7 @@ describe('the choice of a transport', () => {
     const args = ['--input-type=module', '--eval', program];
     assert.match(
       execFileSync(process.execPath, args, { encoding: 'utf8' }),
-      /^BAD_OPTION transport uws: uWebSockets\.js is not installed \(npm install github:uNetworking\/uWebSockets\.js#v[\d.]+\)$/m,
+      /^BAD_OPTION transport uws: uWebSockets\.js is not installed; run `npm install github:uNetworking\/uWebSockets\.js#v[\d.]+`$/m,
     );
   });
 });

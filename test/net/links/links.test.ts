@@ -256,7 +256,7 @@ for (const choice of ['uws', 'ws'] as const) {
       end.link!.send(encodeMessage(MESSAGES.vote));
       await end.untilClosed();
       const told = decodeHandshake(end.frames[0]!);
-      const words = `you speak protocol 1 to 2, this side ${PROTOCOL_MIN} to ${PROTOCOL_MAX}`;
+      const words = `you speak protocol 1 to 2, but this side speaks ${PROTOCOL_MIN} to ${PROTOCOL_MAX}`;
       assert.deepEqual(told, { kind: 'refusal', code: 'WRONG_PROTOCOL', message: words });
       assert.ok(scribe.logged.some((line) => line.includes('WRONG_PROTOCOL') && line.includes(words)));
       assert.deepEqual([scribe.count('up'), scribe.count('message')], [0, 0]);
@@ -266,7 +266,7 @@ for (const choice of ['uws', 'ws'] as const) {
       const server = await Server.start(transport);
       const worker = node('worker', 'bb');
       worker.want(server.address);
-      const words = 'you speak protocol 9 to 9, this side 1 to 2';
+      const words = 'you speak protocol 9 to 9, but this side speaks 1 to 2';
       for (let knock = 0; knock < 3; knock += 1) {
         const far = await server.next(knock);
         await far.frameCount(1);

@@ -27,8 +27,8 @@ test('N10: opening credentials checks the validity period of the certificate and
   assert.ok(endsMillis < Date.now() + 3 * DAY_MILLIS, 'the authority ends before the certificate');
   for (const [days, reason] of [
     [-1, /tls.crt is not valid before/],
-    [3, /the authority CN=Scriptorium .* has ended/],
-    [31, /tls.crt has ended.*certificate renew/],
+    [3, /the authority CN=Scriptorium .* expired on/],
+    [31, /tls.crt expired on.*certificate renew/],
   ] as const) {
     const clock = context.mock.method(systemClock, 'wallMillis', () => Date.now() + days * DAY_MILLIS);
     await assert.rejects(Credentials.open(directory, silentLogger), bad(reason));
@@ -44,7 +44,10 @@ test('N10: a server refuses to use a certificate that its peers would refuse', a
   writeFileSync(join(withdrawn, 'revoked'), new X509Certificate(readFileSync(join(withdrawn, 'tls.crt'))).serialNumber);
   for (const [directory, reason] of [
     [withdrawn, /withdrawn/],
-    [await certified(authority, { ...server, role: 'admin' }), /is for admin a; `scriptorium certificate scribe a`/],
+    [
+      await certified(authority, { ...server, role: 'admin' }),
+      /is for admin a; run `scriptorium certificate scribe a`/,
+    ],
     [await certified(authority, { ...server, id: 'b' }), /is for scribe b/],
     [await certified(authority, { ...server, clusterId: '9'.repeat(32) }), /for the cluster 9999/],
     [await certified(authority, server, [await newAuthority()]), /not in ca.crt/],
@@ -113,7 +116,7 @@ for (const [what, authorityDays, days] of [
     context.mock.method(systemClock, 'wallMillis', () => Date.now() + days * DAY_MILLIS);
     for (const fire of timers.splice(0)) fire();
     await scribe.untilCount('down', 1);
-    await scribe.until(() => scribe.logged.some((line) => line.includes('has ended')));
+    await scribe.until(() => scribe.logged.some((line) => line.includes('expired on')));
     assert.equal(scribe.count('up'), 1);
   });
 

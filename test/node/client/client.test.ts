@@ -140,7 +140,7 @@ describe('a client', () => {
     await using client = await Client.connect({ workers: ['127.0.0.1:1'] });
     const none: unknown[] = ['text', [1, 2], new DataView(new ArrayBuffer(1)), 5, null, undefined];
     for (const bad of none as Uint8Array[]) {
-      const refused = { code: 'BAD_OPTION', outcome: 'not-executed', message: /is a Uint8Array/ };
+      const refused = { code: 'BAD_OPTION', outcome: 'not-executed', message: /must be a Uint8Array/ };
       await assert.rejects(client.propose(bad), refused);
       await assert.rejects(client.proposeBatch([bytes('good'), bad]), refused);
       await assert.rejects(client.read(bad), refused);
@@ -345,7 +345,7 @@ describe('a client', () => {
       await assert.rejects(client.changeMembers(change as MembershipChange), {
         code: 'BAD_OPTION',
         outcome: 'not-executed',
-        message: /^a change is \{ kind: add \|/,
+        message: /^a change must be \{ kind: add \|/,
       });
   });
 

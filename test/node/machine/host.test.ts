@@ -168,7 +168,7 @@ test('M06 a host identifies the query that killed its thread, and the next host 
     answers.map((answer) => answer.code),
     ['NO_LEADER', 'STATE_MACHINE_FAILED', 'NO_LEADER'],
   );
-  assert.match(answers[1]?.message ?? '', /died over a query: .*exited with code 7/);
+  assert.match(answers[1]?.message ?? '', /died during a query: .*exited with code 7/);
   const next = await start({}, crashes);
   await next.apply([batch(1, 'a')]);
   const [before, fatal, after] = await next.read(asked);

@@ -211,7 +211,7 @@ describe('the session table', () => {
     restore(size, session);
     assert.throws(() => restore(size));
     assert.throws(() => restore(size, session.subarray(1)));
-    assert.throws(() => restore(Uint8Array.of(2, 0, 0, 0), session, session), /impossible/);
-    assert.throws(() => restore(Uint8Array.of(255, 255, 255, 255), session), /impossible/);
+    assert.throws(() => restore(Uint8Array.of(2, 0, 0, 0), session, session), /invalid session table/);
+    assert.throws(() => restore(Uint8Array.of(255, 255, 255, 255), session), /invalid session table/);
   });
 });

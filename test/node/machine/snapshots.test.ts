@@ -85,7 +85,7 @@ test('an abandoned snapshot is closed before the next command or snapshot', asyn
 test('a state machine keeps running after it throws in `snapshot`', async () => {
   const one = await start();
   await apply(one, 'throw in snapshot');
-  await assert.rejects(snapshotOf(one), failed(/gave no snapshot: no snapshot today/));
+  await assert.rejects(snapshotOf(one), failed(/failed to make a snapshot: no snapshot today/));
   await apply(one, 'a');
 });
 

@@ -208,7 +208,7 @@ describe('data blobs on scribes', { concurrency: true }, () => {
     const { index } = await client.propose(Buffer.from('x'));
     await client.propose(Buffer.from('x'));
     await on([1]).retain({ open: [], index, through: 2, live: [2, 9] });
-    await shows({ held: 2, missing: 1, lastError: 'no other scribe that answers has data blob 9' });
+    await shows({ held: 2, missing: 1, lastError: 'none of the other reachable scribes has data blob 9' });
     await on(all).retain({ open: [], index: index - 1, through: 3, live: [] });
     for (const id of [2, 3]) same(await on(all).read(id, 0, SMALL.length), SMALL);
     await assert.rejects(on(all).read(1, 0, 1), { code: 'RANGE_GONE' });

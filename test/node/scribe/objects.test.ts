@@ -89,7 +89,7 @@ describe('objects on scribes', { concurrency: true }, () => {
     });
 
     await context.test('is refused if it is older than the start of the log', async () => {
-      await assert.rejects(store(30), { code: 'SNAPSHOT_REFUSED', message: /older than its start/ });
+      await assert.rejects(store(30), { code: 'SNAPSHOT_REFUSED', message: /older than the start of that log/ });
     });
 
     await context.test('is not listed for a caller of another cluster', async () => {

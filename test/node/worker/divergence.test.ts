@@ -59,7 +59,7 @@ test('a byte-level state machine without a digest stops on a worker that gives o
   const leader = await start(rig, 'leader', SEATS, flagsFor({ shows: 'results' }));
   await start(rig, 'follower', SEATS, flagsFor({ shows: 'results', accent: '!' }));
   await leader.propose(Buffer.from('1A'), TIMEOUT);
-  await assertOnlyFollowerStops(rig, /gives other results/);
+  await assertOnlyFollowerStops(rig, /gives different results/);
 });
 
 test('a worker that restores a different state from a snapshot stops, although the log is idle', async (context) => {
@@ -69,7 +69,7 @@ test('a worker that restores a different state from a snapshot stops, although t
   await until('a mark and its state hash', () => leader.status().appliedIndex >= index + 2 || undefined);
   await leader.takeSnapshot({ compact: true });
   await rig.startWorker('follower', { machine: SEATS }, { execArgv: flagsFor({ shows: 'results' }) });
-  await assertOnlyFollowerStops(rig, /has another `digest`/);
+  await assertOnlyFollowerStops(rig, /has a different `digest`/);
 });
 
 /** A faulty machine: it keeps a number outside its state, which changes only on the worker that answers a query. */
@@ -89,7 +89,7 @@ test('a typed machine stops on a worker whose state differs, although all result
   await start(rig, 'follower', machine);
   await leader.read(bytesOf(TYPED_QUERY.query, 'visit'), TIMEOUT);
   await leader.propose(bytesOf(TYPED_COMMAND.calls, 'store'), TIMEOUT);
-  await assertOnlyFollowerStops(rig, /has another `digest`/);
+  await assertOnlyFollowerStops(rig, /has a different `digest`/);
 });
 
 async function startStutterers(rig: Rig, { name, version }: typeof KEY_VALUE_STORE | typeof NAMED_LOGS) {
@@ -104,7 +104,7 @@ test('the key-value store stops on a worker whose state differs, and recovers fr
   const { leader, follower } = await startStutterers(rig, KEY_VALUE_STORE);
   await leader.propose(redisCommand('APPEND', 'key', 'twice'), TIMEOUT);
   await leader.propose(redisCommand('APPEND', 'key', '!'), TIMEOUT);
-  await assertOnlyFollowerStops(rig, /gives other results/);
+  await assertOnlyFollowerStops(rig, /gives different results/);
 
   await leader.takeSnapshot();
   await serves(follower);
@@ -119,7 +119,7 @@ test('named logs stop on a worker whose state differs', async (context) => {
   const log = new NamedLogs(leader, TIMEOUT).log('orders');
   await log.append(Buffer.from('twice'));
   await log.append(Buffer.from('once'));
-  await assertOnlyFollowerStops(rig, /gives other results/);
+  await assertOnlyFollowerStops(rig, /gives different results/);
 });
 
 /** Starts two engines with one throw each, and then changes the leader's throw without replicating the change. */

@@ -236,7 +236,7 @@ test('P27: a leader refuses, and does not log, a membership change that needs a 
   const { driver, members } = leadingWithout('c', host);
   const { tail } = driver.core;
   const remove = (scribeId: string): Promise<void> => members.change({ kind: 'remove', scribeId });
-  const message = /of the 2 scribes there would be 2 must commit, and c at c:1 cannot be reached/;
+  const message = /2 of the resulting 2 scribes must commit, and c at c:1 cannot be reached/;
   await assert.rejects(remove('a'), { code: 'CHANGE_REFUSED', outcome: 'not-executed', message });
   assert.deepEqual(driver.core.tail, tail);
   const removed = remove('c');

@@ -44,6 +44,6 @@ test('a worker gives up if its state machine dies three times outside any comman
   const poison = new PoisonEntries();
   assert.match(
     JSON.stringify(decideRestart(crash, 0, dyingAt(null, 3), poison)),
-    /dies again and again without a command/,
+    /keeps crashing while it is not applying a command/,
   );
 });

@@ -8,7 +8,7 @@ import type { SeatsOptions } from '../machine/machines/seats.ts';
 import { ask, seatCluster, sell } from './seat-cluster.ts';
 
 const FLAWED: readonly (readonly [SeatsOptions, RegExp])[] = [
-  [{ flaw: 'forgets', shows: 'digest' }, /has another `digest` after entry/],
+  [{ flaw: 'forgets', shows: 'digest' }, /has a different `digest` after entry/],
   [{ flaw: 'forgets', shows: 'results' }, /when the last commands are given to it again/],
   [{ flaw: 'throws' }, /fails \(.*not iterable/],
 ];

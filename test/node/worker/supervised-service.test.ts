@@ -119,7 +119,7 @@ test('`wake` runs only on the leader and one call at a time, and is repeated onl
     [async () => {}, 1, ''],
     [rejects, 3, 'wake: broken'],
     [throws, 3, 'wake: broken'],
-    [hangs, 1, 'wake: it does not end'],
+    [hangs, 1, 'wake: it did not finish in time'],
   ] as const) {
     let calls = 0;
     const { service, world, pass, fault } = supervise(({ wakeAt }) => {

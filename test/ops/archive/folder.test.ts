@@ -46,7 +46,7 @@ test("calls to a hanging folder time out without using up the process's thread p
   const pipe = join(folder, 'hangs');
   execFileSync('mkfifo', [pipe]); // Opening a FIFO blocks until it has a writer.
   const store = openStore(folder, { timeoutMillis: 20 });
-  const hung = { code: 'STORE_FAILED', message: /not done after/ };
+  const hung = { code: 'STORE_FAILED', message: /timed out after/ };
   await Promise.all(Array.from({ length: 8 }, () => assert.rejects(store.get('hangs', ALL), hung)));
   const isServed = await Promise.race([stat(folder).then(() => true), pause(10_000, false, { ref: false })]);
   const writer = openSync(pipe, 'r+');

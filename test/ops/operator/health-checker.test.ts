@@ -210,7 +210,7 @@ const ALL_ALARMS = {
   ...DERIVED_ALARMS,
   ...Object.fromEntries(OF_SERVICES.map(({ code, severity, costs, remedy }) => [code, { severity, costs, remedy }])),
 };
-const FAILING = raised(FAILED_SERVICE, 'the service mail fails').alarms[0]!;
+const FAILING = raised(FAILED_SERVICE, 'the service mail is failing').alarms[0]!;
 
 /** Each row has a name, the planted fault, and the code, subject and message of the expected alarm. */
 const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = [
@@ -219,7 +219,7 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     { times: { b: { p50Micros: 64_000, maxMicros: 90_000 } } },
     'slow-disk',
     'disk of scribe b',
-    /64\.0 ms, on the others 900 µs/,
+    /64\.0 ms, but on the other disks 900 µs/,
   ],
   [
     'a disk that hangs now and then',
@@ -262,14 +262,14 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     { brokenLinks: [refused('w2', 'b:1')] },
     'cut-link',
     'w2 → scribe b',
-    /w2 does not reach b:1: connect/,
+    /w2 cannot reach b:1: connect/,
   ],
   [
     'a server that workers reach but the operator does not',
     { ...silentB(null), w1: { links: linksTo(SOUND, [{ address: 'b:1', state: 'up', failure: null }]) } },
     'cut-link',
     'this command → scribe b',
-    /w1 reach b:1/,
+    /w1 can reach b:1/,
   ],
   [
     'a clock that is off',
@@ -289,9 +289,9 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     { w2: host({ protocol: 19 }) },
     'mixed-protocols',
     'the cluster',
-    /a 18, b 18, c 18, w1 18.*back to protocol 18 is possible/,
+    /a 18, b 18, c 18, w1 18.*a downgrade to protocol 18 is possible/,
   ],
-  ['a wrong address of a scribe', silentB('b:2'), 'wrong-address', 'scribe b', /is at b:2, but looked for at b:1/],
+  ['a wrong address of a scribe', silentB('b:2'), 'wrong-address', 'scribe b', /is at b:2, but is expected at b:1/],
   [
     'a wrong address of a worker',
     { unreachableWorkers: ['w2:1'], brokenLinks: [refused(null, 'w2:1')] },
@@ -321,7 +321,7 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     { b: host({ certificate: { startsMillis: NOW - 80 * DAY_MILLIS, endsMillis: NOW + 10 * DAY_MILLIS } }) },
     'ending-certificate',
     'certificate of scribe b',
-    /ends in 10 d/,
+    /expires in 10 d/,
   ],
   ['too few scribes', { quorum: false }, 'no-quorum', 'the cluster', /only \d of 3/],
   ['no leader', { w1: { role: 'learner' } }, 'no-leader', 'the cluster', /no worker leads/],
@@ -473,7 +473,7 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     'scribe b',
     /bundle ababab/,
   ],
-  ['a damaged data blob', { b: dataBlobs({ damaged: 1 }) }, 'damaged-data-blob', 'scribe b', /all of 1 data blob$/],
+  ['a damaged data blob', { b: dataBlobs({ damaged: 1 }) }, 'damaged-data-blob', 'scribe b', /parts of 1 data blob$/],
   ...REPORTED.map(
     (kind) =>
       [
@@ -516,7 +516,7 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     'w2 → scribe b',
     /withdrawn/,
   ],
-  ['missing data blobs', { b: dataBlobs({ missing: 2 }) }, 'missing-data-blob', 'scribe b', /lacks 2 data blobs/],
+  ['missing data blobs', { b: dataBlobs({ missing: 2 }) }, 'missing-data-blob', 'scribe b', /is missing 2 data blobs/],
   ['two of three scribes in one zone', zoned('xxy'), 'zone-holds-entries', 'the cluster', /zone x \(a, b\)/],
   [
     'a zone that quorums need',

@@ -44,7 +44,7 @@ test("the operator's tools report a refused certificate instead of treating the 
   await assert.rejects(planRecovery([survivor], true), { code: 'CHANGE_REFUSED', message: /a server runs/ });
 
   for (const [tls, code, message] of [
-    [undefined, 'BAD_CERTIFICATE', /the server wants a certificate/],
+    [undefined, 'BAD_CERTIFICATE', /without TLS, but a certificate is required/],
     [
       await certified(await newAuthority(), { clusterId }, [authority]),
       'BAD_CERTIFICATE',

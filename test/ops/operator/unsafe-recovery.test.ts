@@ -299,7 +299,7 @@ test('P31: recovery with the archive', async (context) => {
 test('P31: the log of a scribe that was removed is refused before anything is confirmed', async () => {
   const lost = await twoOfFive();
   await appendMembers(lost.directoryOf('a'), { scribes: lost.file.scribes.slice(1) });
-  const refusal = { code: 'CHANGE_REFUSED', message: /a is no voter by it.* name the others without it/ };
+  const refusal = { code: 'CHANGE_REFUSED', message: /a is not a voter .* without this directory/ };
   await assert.rejects(planRecovery(['a', 'b'].map(lost.directoryOf), false), refusal);
 });
 

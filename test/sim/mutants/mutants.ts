@@ -295,7 +295,7 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: 'core/worker/transfer.js',
-        find: "this.#end('kept', 'the other worker did not take over in time; this one leads on');",
+        find: "this.#end('kept', 'the other worker did not take over in time; this one remains the leader');",
         replace: 'this.#pendingTransfer.deadline = Number.POSITIVE_INFINITY;',
       },
     ],

@@ -330,7 +330,7 @@ export async function lastHolder(world: World): Promise<void> {
   const remove = () => admin.changeMembers({ kind: 'remove', scribeId: leaver.name }, { deadlineMillis: 60_000 });
   for (const leave of [remove, () => replaceScribe(stage, 0, () => world.sleep(1000))]) {
     const answer = await leave().then(() => 'the last good copies have left', String);
-    demand(answer.includes('are not verified'), 'copy-given-up', () => answer);
+    demand(answer.includes('could not be verified'), 'copy-given-up', () => answer);
   }
   bucket.stored = () => {};
   await remove();

@@ -30,5 +30,5 @@ test('a failed start rejects with the error in the last line of the log', async 
 test('a failed start ignores the error that an earlier start has logged', async () => {
   const options = child("process.kill(process.pid, 'SIGKILL');");
   appendFileSync(options.logFile, 'scriptorium: LOCKED: by another\n');
-  await assert.rejects(ServerProcess.start([], options), { code: 'IO_ERROR', message: /ended with SIGKILL/ });
+  await assert.rejects(ServerProcess.start([], options), { code: 'IO_ERROR', message: /exited with SIGKILL/ });
 });

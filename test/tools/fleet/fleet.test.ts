@@ -76,7 +76,7 @@ test("nothing is run on a host where another user could replace the fleet's fold
     'rm -r mnt; ln -s mnt mnt',
     ...(process.getuid?.() === 0 ? owners : []),
   ])
-    await assert.rejects(runAfter(change), { code: 'FORBIDDEN', message: /could swap/ }, change);
+    await assert.rejects(runAfter(change), { code: 'FORBIDDEN', message: /could replace/ }, change);
 });
 
 test("removing a fleet leaves the user's own files", async () => {

@@ -38,7 +38,7 @@ test('stress on a byte-level state machine', async (context) => {
     );
   });
   await context.test('refuses a cluster that runs other code', () => {
-    assert.throws(() => counted.checkRunsOn({ code: 'other' } as never), /is not that of --machine/);
+    assert.throws(() => counted.checkRunsOn({ code: 'other' } as never), /differs from --machine/);
   });
   await context.test('finds a broken invariant', async () => {
     assert.match(await stress(counted), /^invalid: .*the invariant "few" returns false/);
@@ -110,7 +110,7 @@ test('a typed machine in CommonJS that emits large events', async (context) => {
 
 test('mistakes in the module of calls are refused', async () => {
   const machine = moduleWith(OF_BYTES);
-  await assert.rejects(loadMachine({ machine }), /give --calls/);
+  await assert.rejects(loadMachine({ machine }), /pass --calls/);
   await assert.rejects(load(machine, 'export const invariant = {};'), /exports invariant;/);
   await assert.rejects(load(machine, 'export const invariants = { late: async () => true };'), /synchronous/);
   await assert.rejects(load(machine, 'export const commands = () => 1;'), /takes bytes or a string/);

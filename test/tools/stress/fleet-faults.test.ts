@@ -32,7 +32,7 @@ test('a fault injection that fails halfway is undone, and its error names the ho
   const injection = { host, apply: `touch ${mark}\necho "it's broken" >&2\nfalse\ntrue`, undo: `rm '${mark}'` };
   await assert.rejects(
     withFaultsInjected('kill', [injection], async () => {}),
-    /cannot make kill on here: it's broken$/,
+    /cannot inject kill on here: it's broken$/,
   );
   assert.deepEqual(readdirSync(host.root, { recursive: true }), ['undo']);
 });
@@ -94,7 +94,7 @@ test("faults that would damage the root file system or the operator's own machin
     chooseFaults([here], { faults: [fault], allowReboot: true, onLeftOut() {} });
   assert.throws(choose('full-disk'), /here cannot do it, because \/etc is on the file system that holds \//);
   assert.throws(choose('slow-disk'), /is on the file system that holds/);
-  assert.throws(choose('power-loss'), /because this command runs on it; no fault was made/);
+  assert.throws(choose('power-loss'), /because this command runs on it; no fault was injected/);
   assert.throws(choose('clock'), /only a cluster that this command starts itself/);
 });
 
@@ -122,7 +122,7 @@ test('the default faults leave out, with a reason, each fault that a host cannot
   assert.match(leftOut(able, false), /^power-loss: .*--allow-reboot$/);
   assert.match(
     leftOut({ ...able, devices: new Map([['eth0', 'fq']]) }, true),
-    /^slow-link: .*a qdisc of yours \(fq\).*$/,
+    /^slow-link: .*a custom qdisc \(fq\).*$/,
   );
   assert.equal(
     leftOut({ ...able, sudo: null }, true).replace(/:.*/g, ''),

@@ -133,6 +133,6 @@ test("stress and bench work on an existing TLS cluster that loses its leader, an
     assert.match(measured, /^a on .* MiB\/s .* MiB\/s$/m, 'the disk and the link were measured');
     assert.match(measured, /^Limit: 4 at once +(?! |.*does not tell)/m);
     const plain = await scriptorium('bench', '--workers', workers.join(), ...load);
-    assert.match(plain.stderr, /BAD_CERTIFICATE: .*wants a certificate.*; --tls names/);
+    assert.match(plain.stderr, /BAD_CERTIFICATE: .*a certificate is required.*; give --tls/);
     assert.deepEqual([await read('DBSIZE'), await read('GET', 'bank:0:0')], [':1\r\n', '$4\r\nmine\r\n']);
   }));

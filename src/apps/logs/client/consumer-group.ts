@@ -5,7 +5,7 @@
  * 1. It waits for an offer. This is a read that returns when the group has records to hand out.
  * 2. It reserves records. This is a replicated operation, which returns only a token for the reservation.
  * 3. It reads which records the token stands for, and then reads their bytes.
- * 4. Right before it passes a record to the application, it has the state machine count a delivery of that record.
+ * 4. Just before it passes a record to the application, it tells the state machine to count one delivery of the record.
  */
 
 import { systemClock } from '../../../base/clock.ts';
@@ -42,7 +42,7 @@ import { Reservation, retry, type Taken } from './reservation.ts';
 import { groupGone, type Sender } from './sender.ts';
 import { WorkLoop, type WorkOptions } from './work.ts';
 
-/** Options of `NamedLog.group`. If the group exists, the given options replace its settings, and the rest are kept. */
+/** Options of `NamedLog.group`. For an existing group, each option that is given replaces the current setting. */
 export interface GroupOptions {
   /**
    * Milliseconds that a consumer has to acknowledge a record before it is delivered again, up to 30 days.
@@ -56,12 +56,14 @@ export interface GroupOptions {
   readonly maxPending?: number;
   /**
    * After this many deliveries without an acknowledgement, a record moves to `deadLetter`, which must be given too.
-   * With 1, a record still gets a second delivery if its consumer stops responding during the first, in `work` or in a
-   * batch, because another record may have crashed the consumer before this record's handler began.
+   *
+   * Even with a limit of 1, a record is delivered a second time if its consumer stops responding while it may be
+   * handling several records (in `work`, or in a batch from `receive`). Another record may have crashed the consumer
+   * before the handler for this record began.
    * @defaultValue no bound
    */
   readonly maxDeliveries?: number;
-  /** Name of the log that gets each record that has used up `maxDeliveries`, once. It takes no other appends. */
+  /** Name of the log to which a record moves, exactly once, after `maxDeliveries`. That log takes no other appends. */
   readonly deadLetter?: string;
   /**
    * Where a new group begins: an index, or `'end'` for records appended from now on. Ignored if the group exists.
@@ -73,11 +75,11 @@ export interface GroupOptions {
 /** Options of `consume`. */
 export interface ConsumeOptions {
   /**
-   * Maximum number of records that are taken at once: 1 to 1,000. A record's deadline begins when it is handed out.
+   * Maximum number of records to fetch at a time: 1 to 1,000. `ackMillis` starts when the caller gets the record.
    * @defaultValue 1
    */
   readonly max?: number;
-  /** Ends the waiting, without an error. */
+  /** Aborting this signal stops the wait for records, without an error. */
   readonly signal?: AbortSignal;
 }
 
@@ -94,7 +96,7 @@ export interface ReceiveOptions extends ConsumeOptions {
 export interface Retried {
   /** Number of dead letters that were sent back to the group. */
   readonly count: number;
-  /** True if the call stopped early because 10,000 resent records are waiting. Call again when they are handled. */
+  /** True if the call stopped early because 10,000 records that were sent back are unhandled. Call again later. */
   readonly hasMore: boolean;
 }
 
@@ -106,9 +108,9 @@ interface GroupAccess {
   read(query: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
 }
 
-/** Longest wait of one request. A longer wait is split into several requests, so that a dead worker is noticed. */
+/** The longest that one request waits for records. Longer waits use several requests, so a dead worker is noticed. */
 const LONGEST_WAIT_MILLIS = 10_000;
-/** Time that a worker gets to answer, on top of the time for which the request may wait. */
+/** Extra time for the worker's answer. The deadline of a waiting request is its `waitMillis` plus this time. */
 const ANSWER_MILLIS = 5000;
 
 const A_NAME = matching('1 to 200 characters of ASCII without spaces', NAME);
@@ -140,7 +142,8 @@ export class ConsumerGroup<Value = Uint8Array> {
     checkGroupOptions(options);
     if ((options.maxDeliveries === undefined) !== (options.deadLetter === undefined))
       throw new ScriptoriumError('BAD_OPTION', 'give maxDeliveries and deadLetter together, so that no record is lost');
-    if (options.deadLetter === log) throw new ScriptoriumError('BAD_OPTION', 'deadLetter must be another log');
+    if (options.deadLetter === log)
+      throw new ScriptoriumError('BAD_OPTION', "deadLetter must be different from the group's own log");
     this.name = name;
     this.#log = log;
     this.#options = { ...options };
@@ -151,7 +154,7 @@ export class ConsumerGroup<Value = Uint8Array> {
   /**
    * Creates the group; the log need not exist yet. `work`, `receive` and `consume` also create it.
    * @example await orders.group('mail', { from: 'end' }).create();
-   * @throws FULL, also beyond 100 groups in a log; NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED,
+   * @throws FULL (also if the log already has 100 groups), NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED,
    * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async create(): Promise<void> {
@@ -160,13 +163,14 @@ export class ConsumerGroup<Value = Uint8Array> {
 
   /**
    * Calls `handler` for each record, and extends the record's deadline while the handler runs. If the handler returns,
-   * the record is acknowledged. If it throws, the record is delivered again after a growing pause. A record whose last
-   * consumer stopped responding is handled alone. The loop keeps running while the cluster has no leader.
+   * the record is acknowledged. If it throws, the record is delivered again after a pause that grows with each attempt.
+   * If a record's previous consumer stopped responding, the record may have crashed it, so the record is handled alone.
+   * The loop keeps running while the cluster has no leader.
    *
-   * The work ends when `signal` is aborted, the client is closed, or the log is closed and the group has handled all of
-   * it. The promise resolves when the last handler has then finished.
+   * The loop ends when `signal` is aborted, when the client is closed, or when the log is closed and the group has
+   * handled all its records. The promise resolves once the loop has ended and all handlers have finished.
    * @example await group.work(async ({ index }) => console.log(index), { concurrency: 8, signal });
-   * @throws RANGE_GONE until `skipTrimmed`; GROUP_GONE, FULL, BAD_OPTION.
+   * @throws RANGE_GONE if unhandled records were trimmed (see `skipTrimmed`); GROUP_GONE, FULL, BAD_OPTION.
    */
   async work(handler: (message: Message<Value>) => unknown, options: WorkOptions<Value> = {}): Promise<void> {
     checkArgument('handler', handler, FUNCTION);
@@ -184,8 +188,9 @@ export class ConsumerGroup<Value = Uint8Array> {
    * `waitMillis`. Each returned record counts as delivered. A record that has missed a deadline before is returned
    * alone. If the call rejects, any records that it has taken become available again, after `ackMillis` at the latest.
    * @example const messages = await group.receive({ max: 10, waitMillis: 20_000 });
-   * @throws RANGE_GONE until `skipTrimmed`; LOG_CLOSED if no record will ever come; GROUP_GONE, FULL, BAD_OPTION,
-   * NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
+   * @throws RANGE_GONE if unhandled records were trimmed (see `skipTrimmed`); LOG_CLOSED if no record will ever come;
+   * GROUP_GONE, FULL, BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND,
+   * DEADLINE_EXCEEDED, CLOSED.
    */
   async receive(options: ReceiveOptions = {}): Promise<Message<Value>[]> {
     checkReceiveOptions(options);
@@ -210,11 +215,11 @@ export class ConsumerGroup<Value = Uint8Array> {
   }
 
   /**
-   * Yields records and waits for more, until `signal` is aborted, or the log is closed and the group has handled all of
-   * it. Keeps running while the cluster has no leader. Only yielded records count as delivered. When the loop ends,
-   * records that were taken but not yielded are given back.
+   * Yields records and waits for more. Ends when `signal` is aborted, or when the log is closed and the group has
+   * handled all its records. Keeps running while the cluster has no leader. Only yielded records count as delivered.
+   * When the loop ends, records that were fetched but not yielded are returned to the group.
    * @example for await (const message of group.consume({ signal })) await message.ack();
-   * @throws RANGE_GONE until `skipTrimmed`; GROUP_GONE, FULL, BAD_OPTION, CLOSED.
+   * @throws RANGE_GONE if unhandled records were trimmed (see `skipTrimmed`); GROUP_GONE, FULL, BAD_OPTION, CLOSED.
    */
   async *consume(options: ConsumeOptions = {}): AsyncGenerator<Message<Value>, void> {
     checkConsumeOptions(options);
@@ -235,8 +240,8 @@ export class ConsumerGroup<Value = Uint8Array> {
   }
 
   /**
-   * Yields this group's dead letters, oldest first, except those that were sent back or trimmed. `value` is the decoded
-   * record, as in `Message`.
+   * Yields this group's dead letters, oldest first, except those that were trimmed or that `retryDeadLetters` has sent
+   * back. `value` is the decoded record, as in `Message`.
    * @example for await (const { index, deliveries } of group.deadLetters()) console.log(index, deliveries);
    * @throws GROUP_GONE if there is no such group; NO_QUORUM, HALTED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
@@ -254,8 +259,8 @@ export class ConsumerGroup<Value = Uint8Array> {
   }
 
   /**
-   * Sends the records that `deadLetters` yields back to this group, and to no other. Each record keeps its index, and
-   * its deliveries count from 1 again. No dead letter is sent back twice, so after an error, just call again.
+   * Sends the records that `deadLetters` yields back to this group. Other groups do not get them again. Each record
+   * keeps its index, and its delivery count restarts at 1. No dead letter is sent back twice, so a retry is safe.
    * @example const { count } = await group.retryDeadLetters();
    * @throws GROUP_GONE, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND,
    * DEADLINE_EXCEEDED, CLOSED.
@@ -279,7 +284,7 @@ export class ConsumerGroup<Value = Uint8Array> {
       }
     } catch (cause) {
       if (!isScriptoriumError(cause)) throw cause;
-      const message = `${cause.message}; at least ${count} dead letters were sent back, and it is safe to repeat this`;
+      const message = `${cause.message}; at least ${count} dead letters were sent back, and it is safe to call again`;
       throw new ScriptoriumError(cause.code, message, { outcome: 'unknown', cause });
     }
     return { count, hasMore: false };
@@ -314,7 +319,7 @@ export class ConsumerGroup<Value = Uint8Array> {
     await this.#access.sender.ask({ kind: GROUP_OPERATION.remove, log: this.#log, group: this.name });
   }
 
-  /** Creates the group or updates its settings, once for this object, and resolves with the group's id. */
+  /** Resolves with the group's id. The first successful call also creates the group, or updates its settings. */
   #open(): Promise<number> {
     const { from = 0, ackMillis = 0, maxPending = 0, maxDeliveries = 0, deadLetter = '' } = this.#options;
     this.#id ??= this.#access.sender
@@ -332,7 +337,7 @@ export class ConsumerGroup<Value = Uint8Array> {
     return this.#id;
   }
 
-  /** Looks up where the group's dead letters are. Does not create the group, because its name may be a typing error. */
+  /** Looks up where the group's dead letters are. Does not create a missing group, since the name may be misspelled. */
   async #letters(): Promise<{ id: number; letters: DeadLetterRange }> {
     const found = GROUP_LETTERS.decode(
       await this.#access.read(LETTERS_QUERY.encode({ log: this.#log, group: this.name })),
@@ -341,7 +346,7 @@ export class ConsumerGroup<Value = Uint8Array> {
     return found;
   }
 
-  /** Calls `#take`, and retries temporary failures. That is safe, because a lost reservation counts as no delivery. */
+  /** Calls `#take`, and retries temporary failures. A retry is safe, because reserving does not count as a delivery. */
   async #takeWithRetries(options: ConsumeOptions): Promise<Taken<Value>[]> {
     const take = () => this.#take(options, systemClock.now() + LONGEST_WAIT_MILLIS);
     return (await retry(take, () => options.signal?.aborted === true)) ?? [];
@@ -375,10 +380,10 @@ export class ConsumerGroup<Value = Uint8Array> {
     const offer = OFFER.decode(answer);
     if (offer === null) throw groupGone(this.#log);
     if (offer.isOver)
-      throw new ScriptoriumError('LOG_CLOSED', `${this.#log} is closed, and the group ${this.name} is done with it`);
+      throw new ScriptoriumError('LOG_CLOSED', `${this.#log} is closed, and group ${this.name} has handled all of it`);
     if (offer.trimmed === 0) return offer;
-    const what = `${this.#log} has dropped ${offer.trimmed} records that the group ${this.name} was not done with`;
-    throw new ScriptoriumError('RANGE_GONE', `${what}; skipTrimmed() goes on without them`);
+    const what = `${this.#log} has dropped ${offer.trimmed} records before group ${this.name} handled them`;
+    throw new ScriptoriumError('RANGE_GONE', `${what}; call skipTrimmed() to continue without them`);
   }
 
   /** Reserves up to `max` records and reads their bytes. Records that cannot be read are given back. */
@@ -409,7 +414,8 @@ export class ConsumerGroup<Value = Uint8Array> {
       });
     } catch (cause) {
       if (!isScriptoriumError(cause)) throw cause;
-      const message = `records were taken but not read; they come again, and no delivery is counted: ${cause.message}`;
+      const what = 'records were reserved but could not be read; they will be offered again, with no delivery counted';
+      const message = `${what}: ${cause.message}`;
       throw new ScriptoriumError(cause.code, message, { outcome: 'executed', cause });
     } finally {
       for (const end of keptAlive) end();

@@ -1,7 +1,7 @@
 /** Decoders, which turn the bytes of a named log's records into the `value` that readers see. */
 import type { LogRecord } from '../format/queries.ts';
 
-/** Makes the value of a record from its bytes, which may be a view of a large buffer. */
+/** Decodes the bytes of a record into its value. `bytes` may be a view into a much larger buffer. */
 export type Decoder<Value> = (bytes: Uint8Array) => Value;
 
 /**

@@ -1,6 +1,6 @@
 /**
  * Implements `NamedLog.follow`: reads one log page by page, and waits for new records at its end. A page is the answer
- * to one read. The next page is requested only when the last is consumed, so a slow follower holds just one page.
+ * to one read. Each page is requested only after the previous one is consumed, so a slow follower holds just one page.
  */
 import type { LogService } from '../../../node/client/log-service.ts';
 import {
@@ -17,10 +17,10 @@ import { beginLoop } from './loop.ts';
 import { type PageFetcher, readPage } from './page-fetcher.ts';
 import type { Position } from './position.ts';
 
-/** How many followers of one client may wait with a request of their own. Further followers share one request. */
+/** How many followers of one client may each have their own waiting read. Any further followers share one request. */
 const MAX_WAITING_READS = 128;
 
-/** Creates the `LongPolls` that all followers of one client share. Its keys are the names of logs. */
+/** Creates the `LongPolls` through which all followers of one client wait for records. Its keys are log names. */
 export function pollsOfLogs(service: LogService, deadlineMillis: number | undefined): LongPolls {
   let mark = NO_MARK;
   const changes: ChangeRequest = {
@@ -39,8 +39,8 @@ export const pageAt = (reads: LongPolls, position: Position, signal: AbortSignal
   readPage((query) => reads.ask(query, signal), position.query());
 
 /**
- * Yields the records of each page from `pages`, until `signal` is aborted or the service stops. `pages` is called with
- * a separate signal, which is also aborted when this generator ends.
+ * Yields the records of each page from `pages`, until `signal` is aborted or the service stops. `pages` gets a signal
+ * of its own, which is aborted in those two cases, and also when this generator ends.
  */
 export async function* recordsUntil<Item>(
   service: LogService,
@@ -83,7 +83,7 @@ export async function* pagesOfLog(
   const fetchPage = pages.forReader((query) => reads.ask(query, signal), signal);
   const after = (page: Page): Promise<Page> =>
     page.end < page.nextIndex ? fetchPage(position.query()) : reads.next(poll, signal);
-  // The first read does not wait. It establishes the log's id and our index, which are needed to detect a later gap.
+  // The first read does not wait for records. It fixes the log's id and the start index, so that gaps can be detected.
   for (let page = await pageAt(reads, position, signal); ; page = await after(page)) {
     position.pass(page);
     yield page.records;

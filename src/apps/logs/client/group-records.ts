@@ -1,6 +1,6 @@
 /**
- * Reads the bytes of records for a consumer group, whose state has only their indexes. The bytes are normally in the
- * group's log. For a dead letter ("letter" for short), they are in the group's dead-letter log.
+ * Reads the bytes of records for consumer-group.ts, because a group's state has only the records' indexes. The bytes
+ * are normally in the group's log. For a dead letter ("letter" for short), they are in the group's dead-letter log.
  */
 import { type DeadLetter, parseDeadLetter } from '../format/dead-letter.ts';
 import { logIdAt } from '../format/epochs.ts';
@@ -14,8 +14,9 @@ type Ask = (query: Uint8Array) => Promise<Uint8Array>;
 const MAX_LETTERS_IN_PAGE = 1000;
 
 /**
- * Reads the `wanted` records, each from `log` or from its dead letter. Records that were trimmed or deleted meanwhile
- * are left out. They are not lost silently: they stay pending in the group, and its next offer reports them as trimmed.
+ * Reads the `wanted` records, each from `log` or from its dead letter. Records that were trimmed or deleted since the
+ * offer are left out. They are not lost silently: they stay pending, and the group's next offer reports them as
+ * trimmed.
  */
 export async function readLocated(
   ask: Ask,

@@ -1,6 +1,6 @@
 /**
- * Long polling for all readers of one client that wait for a change: followers of named logs, or watchers of a typed
- * state machine's queries. A long poll is a read that the worker holds until it has something new to return.
+ * Long polling for the readers of one client that wait for a change: followers of named logs, or watchers of a typed
+ * state machine's queries. A long poll is a read that the worker does not answer until it has something new to return.
  *
  * There may be thousands of readers, and one request for each would crowd out the client's other calls. So only the
  * first `maxWaitingReads` readers wait with a request of their own, which is fastest. All further readers share one
@@ -15,9 +15,9 @@ import { type ErrorCode, isScriptoriumError } from '../../../base/errors.ts';
 import type { LogService } from '../../../node/client/log-service.ts';
 import { beginLoop } from './loop.ts';
 
-/** How long one long poll waits. The reader then asks again, and so notices if its worker is cut off. */
+/** How long one long poll waits. The reader then polls again, and so notices if its worker has become unreachable. */
 export const WAIT_MILLIS = 5000;
-/** Maximum number of concurrent plain reads, which are reads that the worker answers at once. */
+/** Maximum number of concurrent plain reads, which are reads that the worker answers without waiting. */
 const MAX_PLAIN_READS = 64;
 const DEADLINE_MILLIS = { default: 5000, max: 600_000 };
 const RETRY_MILLIS = 50;
@@ -46,9 +46,7 @@ interface Watcher {
   reject(error: unknown): void;
 }
 
-/**
- * Runs the reads of many readers. Each reader passes its own signal; aborting it rejects that reader's calls at once.
- */
+/** Runs the reads of many readers. Each reader passes its own signal, whose abort immediately rejects its calls. */
 export class LongPolls {
   readonly #service: LogService;
   readonly #changes: ChangeRequest;
@@ -74,14 +72,14 @@ export class LongPolls {
   }
 
   /**
-   * Performs the read `poll`. If its answer has nothing new, first waits for a change of its key, or for a while. The
-   * returned answer may still have nothing new, so callers call this in a loop.
+   * Performs the read `poll`. If the answer has nothing new, waits until the poll's key changes or the wait times out.
+   * The returned answer may still have nothing new, so call this in a loop.
    */
   next<Answer>(poll: LongPoll<Answer>, signal: AbortSignal): Promise<Answer> {
     return this.#waitingReads < this.#maxWaitingReads ? this.#waitAlone(poll, signal) : this.#watch(poll, signal);
   }
 
-  /** Sends a query that the worker answers at once. Queues the query if MAX_PLAIN_READS are already running. */
+  /** Sends a query that the worker answers without waiting. Queues it if MAX_PLAIN_READS are already running. */
   async ask(query: Uint8Array, signal: AbortSignal): Promise<Uint8Array> {
     if (this.#plainReads < MAX_PLAIN_READS) this.#plainReads++;
     else await this.#turn(signal);
@@ -94,7 +92,7 @@ export class LongPolls {
     }
   }
 
-  /** Resolves when a plain read that has finished passes its slot to the caller. */
+  /** Waits in the queue of plain reads. Resolves when a finished read hands over its slot. */
   #turn(signal: AbortSignal): Promise<void> {
     signal.throwIfAborted();
     return new Promise((resolve, reject) => {
@@ -117,7 +115,7 @@ export class LongPolls {
     try {
       return poll.decode(await this.read(poll.query(WAIT_MILLIS), WAIT_MILLIS, signal));
     } finally {
-      // An abort is not sent to the worker, so the request keeps waiting there, and counts until its wait has ended.
+      // The worker is not notified of an abort, so the request keeps waiting there. Count it until that wait is over.
       if (signal.aborted) idleClock.setTimer(WAIT_MILLIS, release);
       else release();
     }

@@ -1,6 +1,6 @@
 /**
- * Ties a long-running read loop (of a consumer, follower or watcher) to the client or node that serves it. When that
- * service shuts down, it aborts the loop and waits for the loop to clean up.
+ * Ties a long-running read loop (of a consumer, follower or watcher) to the `LogService` that it reads from, which is a
+ * client or a node. When that `LogService` shuts down, it aborts the loop and waits for the loop to clean up.
  */
 
 import { onAbort } from '../../../base/abort.ts';

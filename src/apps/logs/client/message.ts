@@ -1,4 +1,4 @@
-/** One delivery of a record to a consumer of a group. */
+/** `Message`: one delivery of a record to a consumer in a consumer group, with the methods to ack or release it. */
 
 import { isScriptoriumError } from '../../../base/errors.ts';
 import { checkArgument, integer, optionsCheck } from '../../../base/options.ts';
@@ -15,7 +15,10 @@ export interface ReleaseOptions {
   readonly delayMillis?: number;
 }
 
-/** Sends an operation on one record of a group, such as an ack. Resolves with 1, or with 0 if the token is stale. */
+/**
+ * Sends an operation on one record of a group, such as an ack. Resolves with 1 if the operation took effect, or with 0
+ * if the delivery that `token` identifies is stale.
+ */
 export type SendSettlement = (settlement: Pick<Settle, 'kind' | 'index' | 'token' | 'millis'>) => Promise<number>;
 
 export const MAX_MILLIS = 30 * 24 * 3600 * 1000;
@@ -24,8 +27,8 @@ export const DELAY_MILLIS = integer(0, MAX_MILLIS);
 const checkReleaseOptions = optionsCheck<ReleaseOptions>({ delayMillis: DELAY_MILLIS });
 
 /**
- * A record that a consumer has received. Its methods resolve with false, and change nothing, if this delivery is stale:
- * the record was acknowledged, given back, delivered again or moved to the dead-letter log.
+ * A record that a consumer has received. The delivery becomes stale once the record is acknowledged, released,
+ * delivered again or moved to the dead-letter log. The methods then resolve with false, and change nothing.
  */
 export class Message<Value = Uint8Array> implements LogRecord {
   readonly logId: number;
@@ -64,7 +67,7 @@ export class Message<Value = Uint8Array> implements LogRecord {
   }
 
   /**
-   * True if an `ack` or `release` has taken effect, or may have because its outcome is unknown.
+   * True if an `ack` or `release` has taken effect, or has failed with an error that leaves its outcome unknown.
    * @internal
    */
   get mayBeSettled(): boolean {
@@ -82,7 +85,7 @@ export class Message<Value = Uint8Array> implements LogRecord {
   }
 
   /**
-   * Moves the deadline to `millis` from now, up to 30 days.
+   * Sets the deadline for acknowledging this delivery to `millis` from now. The maximum is 30 days.
    * @example await message.extend(60_000);
    * @throws GROUP_GONE, BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND,
    * DEADLINE_EXCEEDED, CLOSED.
@@ -93,7 +96,7 @@ export class Message<Value = Uint8Array> implements LogRecord {
   }
 
   /**
-   * Gives the record back, to be delivered again. Until then it stays pending.
+   * Gives the record back to the group, to be delivered again. Until that delivery, the record counts as pending.
    * @example await message.release({ delayMillis: 1000 * message.deliveries });
    * @throws GROUP_GONE, BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND,
    * DEADLINE_EXCEEDED, CLOSED.

@@ -40,13 +40,13 @@ import type { WorkOptions } from './work.ts';
 export interface FenceOptions {
   /**
    * The number that `acquire` gave this writer.
-   * @defaultValue none, which is refused once somebody has acquired the log
+   * @defaultValue none; a change without a fence is refused once any writer has acquired the log
    */
   readonly fence?: number;
   /**
-   * The last record that the caller has seen. It is a record of this log, unless it has a `log` field. The change is
-   * rejected with LOG_DELETED if a restore has lost that record or its log was deleted, because the caller's indexes
-   * then refer to other records. A record that was merely trimmed is accepted.
+   * The last record that the caller has seen. It is taken to be in this log, unless its `log` field names another log.
+   * The change is rejected with LOG_DELETED if a restore has lost that record or its log was deleted, because the
+   * caller's indexes then refer to other records. The change is accepted if the record was merely trimmed.
    */
   readonly basedOn?: RecordPlace | RecordId;
 }
@@ -54,8 +54,8 @@ export interface FenceOptions {
 /** Options of `append` and `appendBatch`. */
 export interface AppendOptions extends FenceOptions {
   /**
-   * Appends only if the record, or the first of a batch, gets this index. Otherwise rejects with INDEX_TAKEN and
-   * `nextIndex` in the error.
+   * Appends only if the record, or the first record of a batch, would get this index. Otherwise the call rejects with
+   * INDEX_TAKEN, and the error's `nextIndex` is the log's next index.
    * @defaultValue any index
    */
   readonly at?: number;
@@ -75,8 +75,8 @@ export interface ReadOptions {
   readonly from?: number;
   /**
    * An alternative to `from`: the last record that was handled, or its `logId` and `index`. The read is refused with
-   * LOG_DELETED if a restore has lost that record or its log was deleted, which a bare index cannot detect. So use this
-   * option to resume in another process.
+   * LOG_DELETED if a restore has lost that record or its log was deleted. `from` cannot detect either case, so prefer
+   * `after` when you resume reading in another process.
    */
   readonly after?: RecordPlace | undefined;
   /**
@@ -151,8 +151,8 @@ export class NamedLog<Value = Uint8Array> {
   }
 
   /**
-   * Appends one record of 16 MiB at most, and resolves with its index once a quorum of scribes has fsynced it.
-   * Copies it before returning.
+   * Appends one record of 16 MiB at most, and resolves with its index once a quorum of scribes has fsynced it. The
+   * bytes are copied before the call returns.
    * @example const index = await orders.append(Buffer.from('created'), { at: 1 });
    * @throws INDEX_TAKEN, CURSOR_MOVED, FENCED, LOG_DELETED, FULL, TOO_LARGE, BAD_OPTION, MEMORY_FULL, NO_QUORUM,
    * HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
@@ -163,8 +163,8 @@ export class NamedLog<Value = Uint8Array> {
   }
 
   /**
-   * Appends several records, all or none, and resolves with the index of the first one. Together they have 17 MiB at
-   * most, counting 12 bytes more for each. An empty batch only checks `at` and `fence`, and sets `cursor`.
+   * Appends several records atomically, and resolves with the index of the first one. Their total size must not exceed
+   * 17 MiB, counting 12 extra bytes per record. An empty batch only checks `at` and `fence`, and sets `cursor`.
    * @example const first = await orders.appendBatch([Buffer.from('paid'), Buffer.from('shipped')]);
    * @throws INDEX_TAKEN, CURSOR_MOVED, FENCED, LOG_DELETED, FULL, TOO_LARGE, BAD_OPTION, MEMORY_FULL, NO_QUORUM,
    * HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
@@ -172,7 +172,7 @@ export class NamedLog<Value = Uint8Array> {
   appendBatch(records: readonly Uint8Array[], options?: AppendOptions): Promise<number> {
     try {
       if (!Array.isArray(records)) throw badOption('a batch must be an array of records');
-      return this.#append([...records], options); // The copy has no holes, and cannot change after it is checked.
+      return this.#append([...records], options); // Copy the array: `every` skips holes, and the caller may change it.
     } catch (error) {
       return Promise.reject(error);
     }
@@ -208,8 +208,8 @@ export class NamedLog<Value = Uint8Array> {
   /**
    * Stores a reader's position under a name. `status` returns all cursors. Position 0 removes the cursor.
    * @example await orders.setCursor('mailer', 3);
-   * @throws FENCED, LOG_DELETED; FULL, also beyond 1,000 cursors in a log; BAD_OPTION, NO_QUORUM, HALTED,
-   * STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
+   * @throws FENCED, LOG_DELETED; FULL, also if the log would have more than 1,000 cursors; BAD_OPTION, NO_QUORUM,
+   * HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async setCursor(name: string, position: number, options: FenceOptions = {}): Promise<void> {
     const cursor = { name, position };
@@ -263,7 +263,8 @@ export class NamedLog<Value = Uint8Array> {
    * Short for `group(name).work(…)`, but the handler gets the record's value as its first argument. An existing group
    * keeps its settings. A new group retries each record until it succeeds.
    * @example await orders.work('mail', async (value, { index }) => console.log(index, value), { signal });
-   * @throws RANGE_GONE until `skipTrimmed`; GROUP_GONE, FULL, BAD_OPTION.
+   * @throws RANGE_GONE if records that the group needs were trimmed, until you call its `skipTrimmed`; GROUP_GONE,
+   * FULL, BAD_OPTION.
    */
   async work(
     group: string,
@@ -284,7 +285,7 @@ export class NamedLog<Value = Uint8Array> {
   }
 
   /**
-   * The indexes, fence and cursors of the log. A log that nobody has written to is like an empty one.
+   * Resolves with the indexes, fence and cursors of the log. A log that was never written to is reported as empty.
    * @example const { firstIndex, lastIndex, cursors } = await orders.status();
    * @throws NO_QUORUM, HALTED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
@@ -296,8 +297,9 @@ export class NamedLog<Value = Uint8Array> {
    * Yields records in order, up to the end that the log had when the read began. Fetches 1 to 4 MiB at a time, and a
    * long read prefetches the next part. Each fetch is linearizable.
    * @example for await (const { index, bytes } of orders.read({ from: 2, limit: 10 })) console.log(index, bytes);
-   * @throws RANGE_GONE if the next record was dropped; LOG_DELETED if the log is deleted, or lacks `after`; BEYOND_TAIL
-   * if `from` is above `lastIndex + 1`; BAD_OPTION, NO_QUORUM, HALTED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
+   * @throws RANGE_GONE if the next record was dropped; LOG_DELETED if the log is deleted, or a restore has lost the
+   * record `after`; BEYOND_TAIL if `from` is above `lastIndex + 1`; BAD_OPTION, NO_QUORUM, HALTED,
+   * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async *read(options: ReadOptions = {}): AsyncGenerator<RecordOf<Value>, void> {
     checkReadOptions(options);
@@ -308,10 +310,11 @@ export class NamedLog<Value = Uint8Array> {
 
   /**
    * Yields records in order and waits for new ones, until `signal` is aborted or the log is closed. The worker sends a
-   * record as soon as it has applied it. Survives elections and the loss of workers. The log need not exist yet.
+   * record as soon as it has applied it. The iteration survives elections and the loss of workers. The log need not
+   * exist yet.
    * @example for await (const { index, bytes } of orders.follow({ from: 2, signal })) console.log(index, bytes);
-   * @throws RANGE_GONE if the next record was dropped; LOG_DELETED if the log is deleted, or lacks `after`; BEYOND_TAIL
-   * if `from` is above `lastIndex + 1`; BAD_OPTION, CLOSED.
+   * @throws RANGE_GONE if the next record was dropped; LOG_DELETED if the log is deleted, or a restore has lost the
+   * record `after`; BEYOND_TAIL if `from` is above `lastIndex + 1`; BAD_OPTION, CLOSED.
    */
   async *follow(options: FollowOptions = {}): AsyncGenerator<RecordOf<Value>, void> {
     checkFollowOptions(options);
@@ -331,17 +334,18 @@ function fenced(log: string, options: FenceOptions): Fenced {
 
 function positionIn(log: string, { from = 0, after, since = 0 }: ReadOptions): Position {
   if (after === undefined) return new Position(log, from, Number(since));
-  if (from !== 0) throw badOption('from and after exclude each other');
+  if (from !== 0) throw badOption('the options `from` and `after` cannot be combined');
   const { log: named, logId, index } = recordIdOf(after, log);
-  if (named !== log) throw badOption(`after is a record of ${named}, not of ${log}`);
+  if (named !== log) throw badOption(`the option \`after\` must be a record of the log ${log}, not of ${named}`);
   return new Position(log, index + 1, Number(since), logId);
 }
 
 const badOption = (message: string): ScriptoriumError => new ScriptoriumError('BAD_OPTION', message);
 
 /**
- * Yields up to `limit` records of one log, a page at a time, up to the end that the log had at the first page. From the
- * second page on, the next page is prefetched while the reader uses the current page. So a reader holds two at most.
+ * Yields up to `limit` records of one log, a page at a time. Stops at the end that the log had when the first page was
+ * fetched. From the second page on, the next page is prefetched while the reader uses the current page. So a reader
+ * holds at most two pages.
  */
 async function* pagesUpToEnd(
   fetchPage: FetchPage,
@@ -358,7 +362,7 @@ async function* pagesUpToEnd(
     position.pass(page);
     left -= page.records.length;
     end = Math.min(end, page.nextIndex);
-    // A failed prefetch is ignored and repeated on demand, because its cause may be gone when the page is needed.
+    // Ignore a failed prefetch. The page is fetched again when it is needed, and the fault may be gone by then.
     ahead = pages > 1 && hasMore() ? ask().catch(() => null) : null;
     yield page.records;
   }

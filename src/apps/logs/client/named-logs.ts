@@ -1,13 +1,13 @@
 /**
- * `NamedLogs`, the entry point of the client library for named logs. It creates `NamedLog` objects, and owns what they
- * share, so that many logs cost few requests:
+ * `NamedLogs`, the entry point of the client library for named logs. It creates `NamedLog` objects, and owns the
+ * helpers that those objects share, so that using many logs takes few requests:
  *
  * - sender.ts batches the changes of all logs into commands.
  * - page-fetcher.ts fetches pages (the answers to reads), from a worker or directly from the scribes.
  * - long-polls.ts lets followers wait for new records; follow.ts and prefix-follower.ts build on it.
  * - position.ts tracks a reader's place in a log, and detects gaps.
  *
- * Consumer groups begin in consumer-group.ts. ../module.ts describes the design as a whole.
+ * For consumer groups, start reading at consumer-group.ts. ../module.ts describes the design as a whole.
  */
 
 import { Semaphore } from '../../../base/concurrency.ts';
@@ -31,12 +31,12 @@ import { type LogsOptions, Sender } from './sender.ts';
 /** Options of `NamedLogs.list`. */
 export interface ListOptions {
   /**
-   * Only names that begin with this.
+   * List only the names that begin with this prefix.
    * @defaultValue `''`
    */
   readonly prefix?: string;
   /**
-   * Only names that come after this one.
+   * List only the names that sort after this name.
    * @defaultValue `''`
    */
   readonly after?: string;
@@ -52,8 +52,8 @@ export class NamedLogs {
   readonly #access: Access;
 
   /**
-   * `service` is a `Client` or a `WorkerNode`. Appends that wait at the same time travel in one command, so share this
-   * object.
+   * `service` is a `Client` or a `WorkerNode`. Share one `NamedLogs` object throughout your program, because it
+   * combines concurrent appends into one command.
    * @example const logs = new NamedLogs(client, { deadlineMillis: 10_000 });
    * @throws BAD_OPTION.
    */
@@ -72,8 +72,9 @@ export class NamedLogs {
   }
 
   /**
-   * Returns the log of that name: 1 to 200 characters of ASCII without spaces. A log exists as soon as something is
-   * written to it. With `decode`, its records and messages have a `value`. This call does not contact the cluster.
+   * Returns the log called `name`, without contacting the cluster. The name must be 1 to 200 ASCII characters without
+   * spaces. A log exists as soon as something is written to it. If `decode` is given, it computes the field `value` of
+   * the log's records and messages from their bytes.
    * @example const orders = logs.log('orders');
    * @throws BAD_OPTION.
    */
@@ -83,7 +84,7 @@ export class NamedLogs {
   }
 
   /**
-   * Yields the names of logs in order. Asks for 1,000 at a time.
+   * Yields the names of the logs in sorted order. It fetches 1,000 names per request.
    * @example for await (const name of logs.list({ prefix: 'order-' })) console.log(name);
    * @throws BAD_OPTION, NO_QUORUM, HALTED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
@@ -99,10 +100,10 @@ export class NamedLogs {
   }
 
   /**
-   * Yields the records of all logs whose names begin with `prefix`, also of those that are made later, and waits for
-   * new ones until `signal` is aborted. The records of each log come in order; between logs there is no order.
+   * Yields the records of all logs whose names begin with `prefix`, including logs that are created later. Waits for
+   * new records until `signal` is aborted. The records of each log come in order; between logs there is no order.
    * @example for await (const { log, index } of logs.follow({ prefix: 'order-', signal })) console.log(log, index);
-   * @throws RANGE_GONE, LOG_DELETED and BEYOND_TAIL unless there is `onGap`; BAD_OPTION, CLOSED.
+   * @throws BAD_OPTION, CLOSED. Without the option `onGap`, also RANGE_GONE, LOG_DELETED and BEYOND_TAIL.
    */
   async *follow(options: PrefixFollowOptions = {}): AsyncGenerator<NamedRecord, void> {
     checkPrefixFollowOptions(options);
@@ -111,9 +112,9 @@ export class NamedLogs {
   }
 
   /**
-   * A cluster that was restored with `init --hold` lets nothing expire. This call ends that hold permanently: overdue
-   * records and streams expire, and the timers of a typed state machine fire. Resolves with false if there was no hold,
-   * so it is safe to repeat.
+   * Permanently ends the hold on a cluster that was restored with `init --hold`. During the hold, nothing expires.
+   * After this call, overdue records and streams expire, and the timers of a typed state machine fire. Resolves with
+   * false if there was no hold, so the call is safe to repeat.
    * @example if (await logs.releaseHold()) console.log('released');
    * @throws NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */

@@ -3,8 +3,10 @@
  *
  * Records inside a command go to the log's tail, its newest records in the workers' memory. That is good for small
  * records: followers read them from memory, and many are flushed together as one extent. Records in an out-of-line
- * value skip the tail, and become an extent at once. Large appends always do that. Medium appends do it if a busy
- * client scatters them over so many logs that each append would be flushed alone anyway.
+ * value skip the tail, and become an extent immediately.
+ *
+ * Large appends (16 KiB or more) always go out of line. Medium appends (2 to 16 KiB) go out of line if the client is
+ * busy and scatters them over many logs. A flush would then find only one append in each tail, with nothing to merge.
  */
 import { MIN_OUT_OF_LINE_BYTES } from '../format/out-of-line.ts';
 
@@ -12,9 +14,7 @@ import { MIN_OUT_OF_LINE_BYTES } from '../format/out-of-line.ts';
 const MIN_SCATTERED_BYTES = 2 * 1024;
 /** A client is busy while its commands are this large on average. */
 const BUSY_BYTES = 128 * 1024;
-/**
- * Scattering is measured over windows of this many appended bytes. It is the default size at which tails are flushed.
- */
+/** Scattering is measured over windows of this many appended bytes, the default size at which tails are flushed. */
 const WINDOW_BYTES = 8 * 1024 * 1024;
 /** Appends count as scattered if a window has, on average, fewer than this many for each log. */
 const MIN_APPENDS_PER_LOG = 1.5;
@@ -27,7 +27,7 @@ export class OutOfLineChoice {
   /** Moving average of the size of this client's commands. */
   #meanBytes = 0;
 
-  /** Returns whether an append of `bytes` to `log` should go out of line. Also counts the append, so call it once. */
+  /** Returns whether an append of `bytes` to `log` should go out of line. It keeps counts: call it once per append. */
   takes(log: string, bytes: number): boolean {
     if (bytes < MIN_SCATTERED_BYTES || bytes >= MIN_OUT_OF_LINE_BYTES) return bytes >= MIN_OUT_OF_LINE_BYTES;
     const window = this.#window;

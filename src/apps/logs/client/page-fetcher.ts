@@ -39,7 +39,8 @@ import { joined } from '../format/records.ts';
  */
 const QUICK_MILLIS = 100;
 /**
- * After a failed read from the scribes, the client avoids them for this long, plus PAUSE_FACTOR times the read's time.
+ * After a failed read from the scribes, the client reads only through the worker for a while. This pause lasts
+ * PAUSE_MILLIS + PAUSE_FACTOR * (the duration of the failed read).
  */
 const PAUSE_MILLIS = 1000;
 const PAUSE_FACTOR = 10;
@@ -51,10 +52,11 @@ export type FetchPage = (query: ReadQuery) => Promise<Page>;
 export class PageFetcher {
   readonly #service: LogService;
   readonly #options: CallOptions;
-  /** Limits how many long records are being fetched at once, and so the memory that they take. */
+  /** Limits how many long records are fetched concurrently, in order to bound their memory. */
   readonly #longReads = new Semaphore(2);
   /**
-   * Until this time on `systemClock`, no read tokens are requested. Infinite if the service cannot read from scribes.
+   * Until this time on `systemClock`, no read tokens are requested, so all pages come from the worker. Infinite if
+   * `#service` cannot read from the scribes at all.
    */
   #pausedUntil: number;
 
@@ -109,7 +111,10 @@ export class PageFetcher {
   }
 }
 
-/** Gets a page from a worker. If the page only announces a long record, also fetches all parts of that record. */
+/**
+ * Gets a page from a worker. For a long record, the worker sends only the record's header. This function then fetches
+ * all parts of the record, and returns a page with the complete record.
+ */
 export async function readPage(ask: Ask, query: ReadQuery): Promise<Page> {
   const { long, ...page } = decodePage(await ask(encodeRead(query)));
   if (long === undefined) return page;
@@ -129,8 +134,9 @@ export async function readPage(ask: Ask, query: ReadQuery): Promise<Page> {
 }
 
 /**
- * Builds a page from the bytes that the scribes have returned. `ranges` has one element for each extent in a data blob,
- * or several for a long record. Throws CORRUPT if the bytes do not match the extents.
+ * Builds a page from the bytes that the scribes have returned. `ranges` has one element for each extent that is stored
+ * in a data blob, except that the extent of a long record has one element per part. Throws CORRUPT if the bytes do not
+ * match the extents.
  */
 function assemble({ extents, head, tail }: ReadTokenPage, ranges: Uint8Array[], limit: number): Page {
   const { start, ...log } = decodePageHead(head);

@@ -1,6 +1,6 @@
 /**
- * A reader's position in one named log. Every page (the answer to one read) is checked against the position, so that
- * the reader gets an error, and never silently skips records, when the log is trimmed, deleted or restored.
+ * A reader's position in one named log. Every page (the answer to one read) is checked against the position. If the log
+ * was trimmed, deleted or restored, the reader thus gets an error instead of silently skipping records.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -18,12 +18,15 @@ const checkRecordId = optionsCheck<RecordId>({
   index: required(integer(0)),
 });
 
-/** Extracts and validates the id of a user's record. Uses `ownLog` if the record has no `log`. Throws BAD_OPTION. */
+/**
+ * Extracts and validates the id of a record that the application has passed in. If the record has no `log` property,
+ * `ownLog` is used as the log's name. Throws BAD_OPTION if the id is invalid.
+ */
 export function recordIdOf(record: unknown, ownLog?: string): RecordId {
   const { log = ownLog, logId, index } = Object(record) as Partial<RecordId>;
   const id = { log, logId, index } as RecordId;
   checkRecordId(id);
-  if (id.logId === 0 && id.index > 0) throw new ScriptoriumError('BAD_OPTION', 'no record has the logId 0');
+  if (id.logId === 0 && id.index > 0) throw new ScriptoriumError('BAD_OPTION', 'the logId of a record must not be 0');
   return id;
 }
 
@@ -32,11 +35,11 @@ export class Position {
   /** Index of the next record to read. 0 means the oldest record that the log has. */
   from: number;
   /**
-   * The `logId` (see ../format/epochs.ts) of the record before `from`. It is 0 until a page has shown that the log
-   * exists.
+   * The `logId` of the record before `from`, which identifies the log's history (../format/epochs.ts). It is 0 until a
+   * page has shown that the log exists.
    */
   id: number;
-  /** Records older than this time are skipped. 0 means that none are. */
+  /** Records older than this time are skipped. 0 turns this filter off. */
   #sinceMillis: number;
 
   constructor(log: string, from: number, sinceMillis: number, id = 0) {
@@ -51,7 +54,7 @@ export class Position {
   }
 
   /**
-   * Whether `page` continues the history that was read so far. A deletion or a restore of the log can make it false.
+   * Whether `page` continues the history that was read so far. May be false after the log was deleted or restored.
    */
   isIn(page: Page): boolean {
     return this.id === logIdAt(page, this.from - 1);
@@ -60,9 +63,9 @@ export class Position {
   #whyNotIn(page: Page): string {
     const { log, from } = this;
     const end = restoredEndOf(page, this.id);
-    if (end !== null) return `${log} was restored up to record ${end}, so the record ${from - 1} that was read is lost`;
-    const change = page.id === 0 ? 'deleted' : 'deleted and made again';
-    return `${log} was ${change} before record ${from} was read, or a restore has lost what was read`;
+    if (end !== null) return `${log} was restored up to record ${end}, so record ${from - 1}, already read, is lost`;
+    const change = page.id === 0 ? 'deleted' : 'deleted and recreated';
+    return `${log} was ${change} before record ${from} was read, or a restore has lost records that were already read`;
   }
 
   /** Returns the error for the reader if `page` does not continue at this position, and otherwise null. */

@@ -1,7 +1,7 @@
 /**
  * Implements `NamedLogs.follow`, which follows all logs whose names begin with a prefix. The follower repeatedly asks a
- * worker which logs have changed, and reads a page (one read's worth of records) from each. When the worker cannot
- * tell, as at the start, the follower lists and reads all logs with the prefix.
+ * worker which logs have changed, and reads one page of records from each of those logs. If the worker does not know
+ * which logs have changed, as on the first request, the follower lists and reads all logs with the prefix.
  */
 
 import type { ScriptoriumError } from '../../../base/errors.ts';
@@ -20,14 +20,14 @@ export interface NamedRecord extends LogRecord, RecordId {}
 /** Options of `NamedLogs.follow`. */
 export interface PrefixFollowOptions {
   /**
-   * Only logs whose names begin with this.
+   * Follows only the logs whose names begin with this prefix.
    * @defaultValue `''`
    */
   readonly prefix?: string;
-  /** The last record that was handled in each log. Other logs are read from their oldest record. */
+  /** The last record already handled in each log. A log that is not listed here is read from its oldest record. */
   readonly after?: Iterable<RecordId>;
   /**
-   * Only records of this time or later by the cluster's clock: a Date, or milliseconds since 1970.
+   * Yields only records from this time on, by the cluster's clock: a Date, or milliseconds since 1970.
    * @defaultValue any time
    */
   readonly since?: number | Date;
@@ -59,7 +59,7 @@ export class PrefixFollower {
   readonly #onGap: PrefixFollowOptions['onGap'];
   readonly #positions = new Map<string, Position>();
   /**
-   * Logs that may have unread records. Each gets one page in each round, so that a long log does not delay the others.
+   * Logs that may have unread records. Each round reads only one page of each, so that a long log delays no other log.
    */
   #due = new Set<string>();
 
@@ -81,14 +81,14 @@ export class PrefixFollower {
       const query = CHANGES_QUERY.encode({ prefix: this.#prefix, mark, waitMillis });
       const changes = CHANGES.decode(await this.#reads.read(query, waitMillis, signal));
       for (const log of changes.logs ?? (await this.#allLogs(signal))) this.#due.add(log);
-      // In the first round, logs are read from their oldest record (0). A log that appears later is read from index 1,
-      // so that records that were trimmed before we saw them are reported as a gap.
+      // In the first round, logs are read from their oldest record, which index 0 stands for. A log that appears later
+      // is read from index 1, so that records that were trimmed before we saw them are reported as a gap.
       yield* this.#round(mark === NO_MARK ? 0 : 1, signal);
       mark = changes.mark;
     }
   }
 
-  /** Lists the logs with the prefix, plus all logs that have a position here, so that a deleted log is noticed. */
+  /** Lists the logs with the prefix. Adds the logs in `#positions`, so that the deletion of such a log is noticed. */
   async #allLogs(signal: AbortSignal): Promise<readonly string[]> {
     const logs: string[] = [];
     for (;;) {

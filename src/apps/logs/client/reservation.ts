@@ -1,6 +1,7 @@
 /**
- * A consumer's hold on one record of a consumer group. While the record is reserved, no other consumer gets it. A
- * reservation does not count towards `maxDeliveries`. Only `deliver` does, which is called right before the handler.
+ * A reservation is a consumer's claim on one record of a consumer group. While the record is reserved, no other
+ * consumer gets it. Reserving a record does not count as a delivery towards the group's limit `maxDeliveries`. The
+ * delivery is counted by `deliver`, which the consumer calls right before it passes the record to the user's handler.
  */
 
 import { pause, systemClock } from '../../../base/clock.ts';
@@ -16,16 +17,16 @@ export interface Taken<Value> {
 
 const FIRST_RETRY_MILLIS = 50;
 const LONGEST_RETRY_MILLIS = 1000;
-/** A deadline is renewed this often within its duration, so that one renewal may fail without harm. */
+/** Renewals are sent this many times per `ackMillis`, so that one may fail without the deadline passing. */
 const RENEWALS_PER_DEADLINE = 3;
 
 export class Reservation {
-  /** True if an earlier consumer stopped responding while it had this record, so the record may crash consumers. */
+  /** True if an earlier consumer stopped responding while it had this record. The record may have crashed it. */
   readonly isSuspect: boolean;
   readonly ackMillis: number;
   /** Sends an operation on this record. Resolves with false if this consumer no longer holds the record. */
   readonly #ask: (kind: Settle['kind']) => Promise<boolean>;
-  /** True once `deliver` was called, so that the state machine may have counted a delivery. */
+  /** True once `deliver` has been called. From then on, the state machine may have counted a delivery. */
   #mayBeCounted = false;
 
   constructor({ index, isSuspect }: Reserved, token: number, ackMillis: number, send: SendSettlement) {
@@ -35,9 +36,9 @@ export class Reservation {
   }
 
   /**
-   * Counts the delivery and starts its deadline. Repeated calls count once. Resolves with false if another consumer has
-   * the record. `isShared` says that other records are handled at the same time, so a crash may not be this record's
-   * fault.
+   * Has the state machine count a delivery and start its deadline. Repeated calls count only once. Resolves with false
+   * if another consumer has the record. Pass `isShared` if this consumer handles other records concurrently, because a
+   * crash then cannot be blamed on this record.
    */
   async deliver(isShared: boolean): Promise<boolean> {
     const askedAt = systemClock.now();
@@ -47,7 +48,7 @@ export class Reservation {
     return systemClock.now() - askedAt < this.ackMillis / 2 || (await this.#ask(GROUP_OPERATION.renew));
   }
 
-  /** Like `deliver`, but retries temporary failures. If `signal` is aborted meanwhile, gives the record back. */
+  /** Like `deliver`, but retries after temporary failures. If `signal` is aborted, cancels the reservation. */
   async deliverUnless(signal: AbortSignal | undefined, isShared: boolean): Promise<boolean> {
     const isStopped = (): boolean => signal?.aborted === true;
     const isDelivered = await retry(() => this.deliver(isShared), isStopped);
@@ -57,9 +58,9 @@ export class Reservation {
   }
 
   /**
-   * Gives back a record that was never passed to a handler. Never rejects: after a failure, the record becomes
-   * available at its deadline anyway. But a delivery that was already counted would stay counted, so in that case the
-   * call is retried until the deadline.
+   * Gives back a record that was never passed to a handler. Never rejects, because the record becomes available again
+   * at its deadline even if the request fails. If `deliver` was called, the request must also undo the counted
+   * delivery, so it is retried for up to `ackMillis`.
    */
   async cancel(): Promise<void> {
     const end = systemClock.now() + this.ackMillis;
@@ -104,7 +105,7 @@ export async function retry<T>(call: () => Promise<T>, givesUp: () => boolean): 
   return null;
 }
 
-/** Whether an error may go away by itself. CORRUPT counts, because a damaged data blob can be repaired or restored. */
+/** Whether a retry may succeed after `error`. That includes CORRUPT, because a damaged data blob can be repaired. */
 const isTemporary = (error: unknown): boolean =>
   isScriptoriumError(error) &&
   !['CLOSED', 'FULL', 'BAD_FRAME'].includes(error.code) &&

@@ -39,7 +39,8 @@ import { OutOfLineChoice } from './out-of-line-choice.ts';
 /** Options of `NamedLogs`. */
 export interface LogsOptions {
   /**
-   * Milliseconds that each call waits for its answer: 1 to 600000. Appends travel together, so they have one deadline.
+   * Milliseconds that each call waits for its answer: 1 to 600000. Appends are sent in batches, so they all share this
+   * setting.
    * @defaultValue 5000 ms
    */
   readonly deadlineMillis?: number;
@@ -71,7 +72,7 @@ const pool = new BufferPool(8 * MAX_ENTRY_BYTES);
 
 /** Limit for a command's operations plus its out-of-line value. Up to this size, the value is sent in one piece. */
 const MAX_COMMAND_BYTES = 1_040_000;
-/** Bytes with which an append locates its records in the out-of-line value, if they are one run (up to 1 MiB). */
+/** Bytes that an append needs to say where its records are in the out-of-line value, for up to 1 MiB of records. */
 const OUT_OF_LINE_RECORDS_BYTES = 14;
 /** `#plainLogs` is cleared when it reaches this size. */
 const MAX_PLAIN_LOGS = 65_536;
@@ -84,7 +85,7 @@ function writerFor(expectedBytes: number): Pooled {
 export class Sender {
   readonly #service: LogService;
   readonly #appendOptions: ProposeOptions;
-  /** Options for all operations but appends. These must be accepted even when the leader's memory is full. */
+  /** Options for all operations except appends. They must be accepted even if the leader's memory is full. */
   readonly #otherOptions: ProposeOptions;
   /**
    * Logs that were not JSON streams at their last out-of-line append. A JSON stream accepts only JSON records, but the
@@ -108,7 +109,10 @@ export class Sender {
     this.#otherOptions = { ...options, evenIfFull: true };
   }
 
-  /** Sends an operation. Resolves with the answer's value, or rejects if it is refused. Encodes it before returning. */
+  /**
+   * Sends an operation. Resolves with the answer's value, or rejects if the state machine refuses the operation. The
+   * operation is encoded before this method returns.
+   */
   ask(operation: Operation): Promise<number> {
     return new Promise((resolve, reject) =>
       this.#addOperation(operation, {
@@ -141,7 +145,7 @@ export class Sender {
     command.callers.push(waiting);
   }
 
-  /** Adds an append whose `records`, which take `bytes`, go into the command's out-of-line value. */
+  /** Adds an append whose `records` go into the command's out-of-line value, where they need `bytes` bytes. */
   #addOutOfLine(
     operation: Extract<Operation, { records: unknown }>,
     records: readonly Uint8Array[],
@@ -150,8 +154,8 @@ export class Sender {
   ): void {
     assert(bytes !== 0, 'only an append with records of its own goes out of line');
     const { kind, log } = operation;
-    // Measure the operation first. If it cannot be encoded, this throws before its records are in the out-of-line
-    // value.
+    // Encode the operation without its records first, to get its size. If it cannot be encoded, this throws before any
+    // record has been written to the out-of-line value.
     const headBytes = encodeOperation({ ...operation, records: [] }, SCRATCH).length + OUT_OF_LINE_RECORDS_BYTES;
     const isAssumedPlain = kind === OPERATION.append ? this.#plainLogs.has(log) : !isGroupKind(kind);
     const command = this.#batcher.batchFor(headBytes + bytes, this.#appendOptions);
@@ -164,12 +168,11 @@ export class Sender {
     command.writer.raw(encodeOperation({ ...operation, records: outOfLineRecords }, SCRATCH));
     const resolve = (answer: Answer): void => {
       if (this.#plainLogs.size >= MAX_PLAIN_LOGS) this.#plainLogs.clear();
-      // An append's answer has details only if the JSON check was unnecessary.
+      // The state machine sets `details` to say that the log is not a JSON stream, so the JSON check can be skipped.
       if (answer.details !== undefined) this.#plainLogs.add(log);
       if (answer.status === STREAM_STATUS.notJson) this.#plainLogs.delete(log);
       if (answer.status !== STREAM_STATUS.notJson || !isAssumedPlain) waiting.resolve(answer);
-      else
-        waiting.reject(new ScriptoriumError('SUPERSEDED', `${log} has become a JSON stream meanwhile; append again`));
+      else waiting.reject(new ScriptoriumError('SUPERSEDED', `${log} has become a JSON stream; repeat the append`));
     };
     command.callers.push(kind === OPERATION.append ? { resolve, reject: waiting.reject } : waiting);
   }
@@ -201,8 +204,8 @@ export class Sender {
 }
 
 /**
- * Changes an error's outcome from `executed` to `unknown`. The command was applied, but its answers are lost, and the
- * state machine may have refused any of its operations.
+ * Changes an error's outcome from `executed` to `unknown`. Such an error means that the command was applied, but its
+ * answers are lost. The state machine may have refused any of its operations, so no caller knows its own outcome.
  */
 export const inDoubt = (error: unknown): unknown =>
   isScriptoriumError(error) && error.outcome === 'executed'
@@ -223,10 +226,10 @@ function refusalOf(operation: Operation, { status, value }: Answer): Scriptorium
   }
   if ('basedOn' in operation && status === STATUS.baseGone) {
     const { log: source, index } = operation.basedOn;
-    const why = 'the log was deleted, or a restore has lost the record; read it anew, and decide again';
+    const why = 'the log was deleted, or a restore has lost the record; read the log again before you retry';
     return new ScriptoriumError(
       'LOG_DELETED',
-      `${source} lacks the record ${index} that this change is based on: ${why}`,
+      `${source} no longer has the record ${index} that this change is based on: ${why}`,
     );
   }
   if ('fence' in operation && status === STATUS.fenced)
@@ -234,33 +237,33 @@ function refusalOf(operation: Operation, { status, value }: Answer): Scriptorium
       'FENCED',
       operation.fence
         ? `the fence of ${log} is ${value || 'none'}, not ${operation.fence}`
-        : `a writer has acquired ${log}, so a change needs the fence that acquire() gave it`,
+        : `a writer has acquired ${log}, so a change must carry the fence that acquire() returned`,
     );
   if (status === STATUS.owned) {
     const name = 'settings' in operation && 'deadLetter' in operation.settings ? operation.settings.deadLetter : log;
-    const remedy = 'call a command that emits there, or use another log; a trim or a retention drops old events';
-    return new ScriptoriumError('FENCED', `only the state machine writes ${name}, which has its events; ${remedy}`);
+    const remedy = 'call a command that emits to it, or use another log; to drop old events, trim it or set retention';
+    return new ScriptoriumError('FENCED', `only the state machine writes ${name}, which holds its events; ${remedy}`);
   }
   if (status === STATUS.onlyDeadLetters) {
-    const remedy = 'use another log, or give the group another deadLetter and send its letters back';
-    return new ScriptoriumError('FENCED', `${log} takes only the dead letters of a consumer group; ${remedy}`);
+    const remedy = 'use another log, or give the group another `deadLetter` log and retry its dead letters';
+    return new ScriptoriumError('FENCED', `${log} accepts only the dead letters of a consumer group; ${remedy}`);
   }
   if (status === STREAM_STATUS.closed) return new ScriptoriumError('LOG_CLOSED', `${log} is closed`);
   if (status === STREAM_STATUS.notJson)
     return new ScriptoriumError('BAD_OPTION', `${log} is a JSON stream: each record must be one JSON value in UTF-8`);
   const what = status === STATUS.full ? `there are ${value} named logs` : `${log} has ${value} cursors`;
-  return new ScriptoriumError('FULL', `${what}, which is the most that is allowed`);
+  return new ScriptoriumError('FULL', `${what}, which is the maximum`);
 }
 
 export const groupGone = (log: string): ScriptoriumError =>
-  new ScriptoriumError('GROUP_GONE', `the log ${log} or this group of it was deleted`);
+  new ScriptoriumError('GROUP_GONE', `this consumer group or its log ${log} was deleted`);
 
 /** Returns the error that stands for the state machine's refusal of a consumer group's operation. */
 function groupRefusal(log: string, { status, value }: Answer): ScriptoriumError {
   if (status === GROUP_STATUS.gone) return groupGone(log);
   const message =
     status === GROUP_STATUS.tooManyInLog
-      ? `${log} has ${value} groups, which is the most that is allowed; delete one`
-      : `maxPending of all groups together may be ${value}; delete a group, or give a lower maxPending`;
+      ? `${log} has ${value} groups, which is the maximum; delete a group`
+      : `the sum of maxPending over all groups must be at most ${value}; delete a group, or use a lower maxPending`;
   return new ScriptoriumError('FULL', message);
 }

@@ -1,7 +1,8 @@
 /**
  * The loop behind `ConsumerGroup.work`. It reserves as many records as it has free handler slots, runs the handler on
- * each, and then acknowledges the record or gives it back. A suspect, which is a record whose last consumer stopped
- * responding, is handled alone. If the process then crashes again, no innocent record shares the blame.
+ * each, and then acknowledges the record or gives it back. A suspect is a record whose last consumer stopped
+ * responding, perhaps because the record crashed it. So a suspect is handled while no other handler runs. If the
+ * process then crashes again, no other record shares the blame.
  */
 import { inspect } from 'node:util';
 import { onAbort } from '../../../base/abort.ts';
@@ -16,7 +17,7 @@ import { retry, type Taken } from './reservation.ts';
 /** Options of `work`. */
 export interface WorkOptions<Value = Uint8Array> {
   /**
-   * Maximum number of handlers that run at once: 1 to 1,000.
+   * Maximum number of handlers that run concurrently: 1 to 1,000.
    * @defaultValue 1
    */
   readonly concurrency?: number;
@@ -29,28 +30,31 @@ export interface WorkOptions<Value = Uint8Array> {
   /**
    * Called when a handler throws, or when a handler's outcome could not be recorded in the cluster. If this callback
    * throws, `work` stops and rejects.
-   * @defaultValue a warning of the process
+   * @defaultValue a function that calls `process.emitWarning`
    */
   readonly onError?: (error: unknown, message: Message<Value>) => unknown;
   /** Stops the work. No further handler begins. Running handlers are awaited, and their records acknowledged. */
   readonly signal?: AbortSignal;
 }
 
-/** What the loop needs of a group. */
+/** The part of a consumer group that the loop uses. */
 interface Source<Value> {
   readonly service: LogService;
   readonly description: string;
-  /** Allows one suspect at a time across all groups of a client, because a crash ends the work of all those groups. */
+  /**
+   * Allows only one suspect at a time across all groups of a client. A crash ends the work of all those groups, so with
+   * two suspects it would be unclear which one caused the crash.
+   */
   readonly suspects: Semaphore;
   /** Waits for up to `max` records, and reserves them. A suspect is always returned alone. */
   take(max: number, signal: AbortSignal): Promise<Taken<Value>[]>;
 }
 
 const MAX_BACKOFF_FACTOR = 64;
-const STOPPED = 'the work has stopped before the outcome of the handler was recorded, so the record may come again';
+const STOPPED = "`work` stopped before the handler's outcome was recorded, so the record may be delivered again";
 const TOO_LATE =
-  'the outcome of the handler was not recorded: the deadline had passed, and the record was delivered again ' +
-  'or given up; raise ackMillis above the time for which the event loop is blocked or the cluster is away';
+  "the handler's outcome was not recorded: the deadline had passed, and the record was redelivered or given up on; " +
+  'raise ackMillis above the longest time for which the event loop is blocked or the cluster is unreachable';
 
 const checkWorkOptions = optionsCheck<WorkOptions<never>>({
   concurrency: integer(1, 1000),
@@ -108,8 +112,9 @@ export class WorkLoop<Value> {
 
   /** Handles a suspect, after all running handlers of this loop have finished. */
   async #runAlone(taken: Taken<Value>): Promise<void> {
-    // After an outage, the record's earlier consumer is often still alive, and takes the record back by renewing it.
-    // That consumer may be a handler of this very loop, so stop waiting for the handlers if the reservation is lost.
+    // After an outage, the record's earlier consumer is often still alive, and takes the record back by renewing its
+    // deadline. That consumer may even be one of this loop's running handlers. So if the reservation is lost, stop
+    // waiting for those handlers.
     let isLost = false;
     const endKeepAlive = taken.reservation.keepAlive(() => {
       isLost = true;
@@ -125,7 +130,10 @@ export class WorkLoop<Value> {
     await this.#source.suspects.run(1, run, this.#stopping.signal).catch(run);
   }
 
-  /** Counts the delivery of one record and handles it, renewing its deadline meanwhile. Never rejects. */
+  /**
+   * Tells the cluster that one record is being delivered, and runs the handler on it. Keeps renewing the record's
+   * deadline until the handler has finished. Never rejects.
+   */
   async #runOne({ reservation, message }: Taken<Value>): Promise<void> {
     this.#running++;
     const endKeepAlive = reservation.keepAlive();
@@ -178,7 +186,7 @@ export class WorkLoop<Value> {
     }
   }
 
-  /** Stops the loop. `run` then throws `error`, unless it only says that the log or the client was closed. */
+  /** Stops the loop. `run` then throws `error`, unless the error only says that the log or the client was closed. */
   #fail(error: unknown): void {
     if (!isScriptoriumError(error) || !['LOG_CLOSED', 'CLOSED'].includes(error.code)) this.#failures.push(error);
     this.#stopping.abort();

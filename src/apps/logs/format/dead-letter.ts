@@ -8,11 +8,11 @@
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { isJson } from './json.ts';
 
-/** A record that a consumer group has given up. */
+/** A record that a consumer group has given up on. */
 export interface DeadLetter {
   /** The name of the log that the record came from. */
   readonly log: string;
-  /** The group that gave it up. */
+  /** The group that gave up on the record. */
   readonly group: string;
   /** Index of the record in `log`. */
   readonly index: number;
@@ -22,7 +22,7 @@ export interface DeadLetter {
   readonly bytes: Uint8Array;
 }
 
-/** Matches the start of a dead letter: the JSON object without its closing brace, then the text before the original. */
+/** Matches a dead letter up to the original bytes. Group 1 is the JSON object's start, and group 2 the separator. */
 const HEAD = /^(\{.*?"deliveries":\d+)(\}\n|,"json":|,"base64":")/;
 /** How much of a record is searched for HEAD. That is enough for two names and two numbers. */
 const MAX_HEAD_BYTES = 1024;

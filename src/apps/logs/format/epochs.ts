@@ -11,7 +11,7 @@ const { custom, list, struct, u32, u64 } = codec;
 
 /** Identifies a record within its log permanently. An index alone does not, because indexes can be reused. */
 export interface RecordPlace {
-  /** The id of the log's history. A record that reuses this index, after a deletion or a restore, has another id. */
+  /** The id of the record's epoch. A record that reuses `index` after a deletion or a restore has a different id. */
   readonly logId: number;
   /** The record's position in that log. */
   readonly index: number;
@@ -40,7 +40,8 @@ export const EPOCHS = custom<readonly Epoch[]>((reader) => {
 /** All epochs of one log. */
 export interface Lineage {
   /**
-   * The id of the log, and of its first epoch. A log that is deleted and created again gets a new id. 0: no such log.
+   * The id of the log, which is also the id of its first epoch. A log that is deleted and created again gets a new id.
+   * The id is 0 if the log does not exist.
    */
   readonly id: number;
   /** The epochs after the first, oldest first. Only the last epoch can be without records. */
@@ -53,7 +54,10 @@ export function logIdAt({ id, epochs }: Lineage, index: number): number {
   return id;
 }
 
-/** Returns the index at which a restore ended the epoch `logId`. Null if that epoch is the current one, or unknown. */
+/**
+ * Returns the last index of the epoch `logId`, which a restore has ended. Returns null if that epoch is the current
+ * one, or is unknown.
+ */
 export function restoredEndOf({ id, epochs }: Lineage, logId: number): number | null {
   const next = epochs.find((_, at) => (epochs[at - 1]?.id ?? id) === logId);
   return next === undefined ? null : next.firstIndex - 1;

@@ -3,10 +3,11 @@
  * describes the log, followed by records (see queries.ts). But the state machine cannot read data blobs, so it answers
  * with a `FlushedPage`, which says where the records are:
  *
- *   MARK, the extents, u32 length of the head, the head, and any in-memory records that the page may reach
+ *   MARK, the extents, u32 length of the head, the head, and any in-memory records that may also fit into the page
  *
- * The worker then either fetches the bytes and builds the page, or sends the client a `ReadTokenPage`. That is the same
- * answer with read tokens after the MARK, with which the client fetches the bytes from the scribes.
+ * The worker then either fetches the bytes and builds the page, or sends the client a `ReadTokenPage`. A
+ * `ReadTokenPage` is a `FlushedPage` with read tokens after the MARK. The client uses the tokens to fetch the bytes
+ * from the scribes.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -16,14 +17,14 @@ import * as codec from '../../../wire/codec.ts';
 import { fillInTimes, lengthOf, recordTime } from './records.ts';
 import { EXTENTS, type Extent } from './tiers.ts';
 
-/** A page ends once it has reached this size. Its last record may have PART_BYTES, so a page has 3 MiB at most. */
+/** A page ends once it has reached this size. Its last record can be up to PART_BYTES, so the maximum is 3 MiB. */
 export const PAGE_BYTES = 1024 * 1024;
-/** The most bytes for which a fast reader requests read tokens at a time. */
+/** The most bytes for which a reader requests read tokens at a time. A reader that keeps up grows to this size. */
 export const MAX_READ_TOKEN_PAGE_BYTES = 4 * PAGE_BYTES;
 /** A record above this size is "long". It is never put into a page, but fetched in parts of this size. */
 export const PART_BYTES = 2 * PAGE_BYTES;
 export const isLong = ({ count, bytes }: Extent): boolean => count === 1 && bytes > PART_BYTES;
-/** Begins an answer that lists extents. A page cannot begin like this, because no log has so high an id. */
+/** Begins an answer that lists extents. A page begins with its log's id, and no id is this high. */
 const MARK = new Uint8Array(8).fill(0xff);
 
 export interface FlushedPage {
@@ -31,7 +32,7 @@ export interface FlushedPage {
   readonly extents: readonly Extent[];
   /** The page without its records. It ends with the u64 index of the first record that the reader may want. */
   readonly head: Uint8Array;
-  /** The in-memory records that follow the last extent. Empty if the page cannot reach them. */
+  /** The in-memory records that follow the last extent. Empty if the page will end before them. */
   readonly tail: Uint8Array;
 }
 
@@ -50,7 +51,7 @@ export function encodeFlushedPage(
 /** Whether the answer to a read lists extents, and so is not a finished page. */
 export const namesExtents = (answer: Uint8Array): boolean => answer[MARK.length - 1] === 0xff;
 
-/** Returns null if the answer is a page already. */
+/** Decodes the state machine's answer to a read. Returns null if the answer is a finished page. */
 export function decodeFlushedPage(answer: Uint8Array): FlushedPage | null {
   if (!namesExtents(answer)) return null;
   const reader = new ByteReader(answer, MARK.length);
@@ -70,7 +71,7 @@ export function encodeReadTokenPage(page: ReadTokenPage): Uint8Array {
   return writer.written();
 }
 
-/** Returns null if a worker's answer is a page already. */
+/** Decodes a worker's answer to a read. Returns null if the answer is a finished page. */
 export const decodeReadTokenPage = (answer: Uint8Array): ReadTokenPage | null =>
   namesExtents(answer) ? READ_TOKEN_PAGE.decode(answer.subarray(MARK.length)) : null;
 
@@ -84,6 +85,6 @@ export function recordsOf(extent: Extent, bytes: Uint8Array): Uint8Array {
   if (records !== null && recordTime(records, 0) === extent.oldestMillis) return records;
   throw new ScriptoriumError(
     'CORRUPT',
-    `data blob ${extent.dataBlob} has other records at byte ${extent.offset} than it should`,
+    `data blob ${extent.dataBlob} does not contain the expected records at byte ${extent.offset}`,
   );
 }

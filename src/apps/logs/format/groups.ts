@@ -1,10 +1,10 @@
 /**
  * Binary format of the operations and queries of consumer groups. Each begins with a `u8 kind`.
  *
- * A consumer asks for an offer (is there work?), reserves records with `receive`, and gets a token. It presents the
- * token to `deliver` each record and finally to `ack` or `release` it. A record is pending from its reservation until
- * its ack. It is exhausted when it has used up `maxDeliveries`, and then becomes a dead letter ("letter" for short).
- * ../state/group.ts has the rules.
+ * A consumer first asks for an offer, which says whether there is work. It then reserves records with `receive`, and
+ * gets a token. With that token it sends `deliver` for each record, and finally `ack` or `release`. A record is
+ * "pending" from its reservation until its ack. It is "exhausted" after `maxDeliveries` deliveries, and then becomes a
+ * dead letter ("letter" for short). ../state/group.ts has the rules.
  */
 
 import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
@@ -30,7 +30,7 @@ export const GROUP_OPERATION = {
   deliver: 41,
   /** Like `deliver`, from a consumer that handles other records at the same time. */
   deliverShared: 42,
-  /** Like `extend`, but never shortens the deadline. */
+  /** Like `extend`, which sets a new deadline for a record, but never shortens the deadline. */
   renew: 43,
   /** Gives back a record that was never passed to a handler. */
   cancel: 44,
@@ -40,7 +40,7 @@ export const GROUP_QUERY = { offer: 32, reserved: 33, status: 34, lagging: 35, l
 export const GROUP_STATUS = { gone: 32, tooManyInLog: 33, tooManyPending: 34 } as const;
 /**
  * The answers to `sendBack`, which returns a dead letter to its group. `needless`: there is nothing to send back.
- * `later`: too many resent records are waiting, or the previous dead letter must be sent back first.
+ * `later`: too many records that were sent back still await delivery, or an older dead letter must be sent back first.
  */
 export const SEND_BACK = { needless: 0, done: 1, later: 2 } as const;
 
@@ -48,14 +48,14 @@ export const MAX_PENDING = 10_000;
 /** The value of `from` that starts a new group at the end of its log. */
 export const FROM_END = Number.MAX_SAFE_INTEGER;
 
-/** Bytes of the operation `deadLetter`, besides the name of the log and the record. */
+/** The size in bytes of a `deadLetter` operation, not counting the log's name and the record. */
 const DEAD_LETTER_BYTES = 22;
 const TOO_LONG = 2 ** 32 - 1;
 
 const SETTINGS = struct({
   ackMillis: u32,
   maxPending: u32,
-  /** 0 means no limit, and `deadLetter` is then empty. */
+  /** 0 means no limit. `deadLetter`, the name of the dead-letter log, must then be empty. */
   maxDeliveries: u32,
   deadLetter: NAME_OR_NOTHING_FIELD,
 });
@@ -85,18 +85,20 @@ const BY_NAME = { log: NAME_FIELD, group: NAME_FIELD };
 const BY_ID = { log: NAME_FIELD, id: u64 };
 
 const OPERATIONS = {
-  /** Creates a group or changes its settings. Omitted fields are 0 or empty. Answers with the group's id. */
+  /** Creates a group or changes its settings, and answers with its id. A setting of 0 or '' means "not given". */
   [GROUP_OPERATION.open]: struct({ ...BY_NAME, from: u64, settings: GROUP_SETTINGS }),
   [GROUP_OPERATION.remove]: struct(BY_NAME),
   /** Reserves up to `max` records. Answers with the reservation's token, or with 0 if no record is available. */
   [GROUP_OPERATION.receive]: struct({ ...BY_ID, max: u32 }),
   /**
-   * Moves an exhausted record to the dead-letter log, and answers with 1 if it did. If `record` is null, nothing moves,
-   * and the answer's details are the number of deliveries, and 1 if the dead-letter log is a JSON stream.
+   * Moves an exhausted record to the dead-letter log, and answers with 1 on success. If the record is too long for a
+   * command, `record` is null and nothing moves. The answer's `details` then hold two numbers for `longDeadLetter`: the
+   * record's number of deliveries, and 1 if the dead-letter log is a JSON stream.
    */
   [GROUP_OPERATION.deadLetter]: struct({ ...BY_ID, index: u64, record: DEAD_LETTER }),
   /**
-   * The second step for a record that was too long: carries the dead letter that the consumer built from those details.
+   * The second step for a record that is too long for `deadLetter`. It carries the finished dead letter, which the
+   * consumer has built from the `details` in the answer to `deadLetter`.
    */
   [GROUP_OPERATION.longDeadLetter]: struct({ ...BY_ID, index: u64, records: RECORDS }),
   /** Skips records that were trimmed before the group handled them. Answers with their number. */
@@ -171,7 +173,8 @@ export const OFFER_QUERY = tagged(GROUP_QUERY.offer, struct({ ...BY_ID, nowMilli
 export type OfferQuery = codec.ValueOf<typeof OFFER_QUERY>;
 
 /**
- * The indexes of a dead-letter log that hold a group's dead letters that were not yet sent back. `end` is exclusive.
+ * The range of a dead-letter log that holds those dead letters of a group that have not been sent back. `end` is
+ * exclusive.
  */
 export const DEAD_LETTER_RANGE = struct({ log: NAME_OR_NOTHING_FIELD, logId: u64, from: u64, end: u64 });
 export type DeadLetterRange = codec.ValueOf<typeof DEAD_LETTER_RANGE>;
@@ -180,7 +183,10 @@ export const LETTERS_QUERY = tagged(GROUP_QUERY.letters, struct(BY_NAME));
 /** The answer to LETTERS_QUERY: the group's id and where its dead letters are. Null if there is no such group. */
 export const GROUP_LETTERS = trailing(struct({ id: u64, letters: DEAD_LETTER_RANGE }), null);
 
-/** Where a record's bytes are. `letter` is 0 for the group's log, or else the index of the record's dead letter. */
+/**
+ * Where the bytes of the record `index` are. If `letter` is 0, they are in the group's log. Otherwise they are in the
+ * dead-letter log, at the index `letter`.
+ */
 const LOCATED = { index: u64, letter: u64 };
 export type Located = codec.StructOf<typeof LOCATED>;
 
@@ -242,7 +248,7 @@ export const GROUP_STATUS_QUERY = tagged(GROUP_QUERY.status, struct(BY_NAME));
 /** The answer to GROUP_STATUS_QUERY. Null if there is no such group. */
 export const GROUP_STATS: codec.Codec<GroupStatus | null> = trailing(struct(STATS_FIELDS), null);
 
-/** The answer to GROUP_QUERY.lagging: the number of all groups, and the status of those that are stuck or lag most. */
+/** The answer to GROUP_QUERY.lagging: the total number of groups, and the status of the stuck or most lagging ones. */
 export const LAGGING = struct({
   count: u32,
   lagging: repeated(struct({ log: NAME_FIELD, name: NAME_FIELD, ...STATS_FIELDS })),

@@ -1,6 +1,6 @@
 /**
  * Validates, splits and joins the messages of a JSON stream, which is a named log whose records are JSON values. All
- * functions work on the bytes, and never parse and print them again, because that would round large numbers.
+ * functions work on the raw bytes. Parsing a value and serializing it again would round large numbers.
  *
  * Each `after…` function returns the position after the token that begins at `start`, or INVALID if it is malformed.
  */
@@ -26,12 +26,12 @@ const ESCAPED = new Set(Buffer.from('"\\/bfnrt'));
 const HEX_DIGITS = new Set(Buffer.from('0123456789abcdefABCDEF'));
 /** A position beyond the end of any text. Scanning on from here fails too, so callers need not check each step. */
 const INVALID = 2 ** 29;
-/** A reusable stack for `isJson`. Only a text that is nested more deeply needs an allocation. */
+/** The initial stack of `isJson`, shared by all calls. Only JSON with more than 256 levels needs an allocation. */
 const SHALLOW = new Uint8Array(256);
 
 /**
- * Whether `json` is exactly one JSON value in UTF-8. The leader runs this on untrusted input, so it builds no values.
- * `JSON.parse` can take seconds, and fifty times the text's size in memory.
+ * Returns whether `json` is exactly one JSON value in UTF-8. The leader runs this check on untrusted input, so it
+ * avoids `JSON.parse`, which can take seconds and use fifty times the text's size in memory.
  */
 export function isJson(json: Uint8Array): boolean {
   // A stack with the closing byte of each array or object that is open at the current position.
@@ -101,7 +101,7 @@ function afterDigits(json: Uint8Array, start: number): number {
 /**
  * Splits a JSON array into its elements. Any other JSON value is one message. The results are views of `body`, without
  * surrounding white space. Returns null if `body` is not JSON. If there are more than `limit` elements, the result has
- * `limit + 1` items, which is only good for detecting the excess.
+ * `limit + 1` items. The caller must then use only its length, because the last item holds all remaining elements.
  */
 export function splitMessages(body: Uint8Array, limit: number): Uint8Array[] | null {
   if (!isJson(body)) return null;
@@ -142,7 +142,8 @@ export function joinMessages(messages: readonly Uint8Array[]): Buffer {
 }
 
 /**
- * Returns a range of valid JSON without surrounding white space. Outside strings, any byte up to 0x20 is white space.
+ * Returns the bytes from `start` to `end` without surrounding white space. `json` must be valid JSON, in which any byte
+ * up to 0x20 outside a string is white space.
  */
 function trimmed(json: Uint8Array, start: number, end: number): Uint8Array {
   let from = start;

@@ -1,7 +1,7 @@
 /**
  * Binary format of commands to the named logs' state machine. A command is a list of operations, such as appends, and
- * its result has one answer for each. This file defines the basic operations. groups.ts, streams.ts and tiers.ts define
- * those of consumer groups, HTTP streams and the flusher. queries.ts defines the reads.
+ * its result has one answer for each operation. This file defines the basic operations. groups.ts, streams.ts and
+ * tiers.ts define the operations of consumer groups, HTTP streams and the flusher. queries.ts defines the reads.
  *
  * Integers are little-endian. A name is a `u8 length` and ASCII text. Each operation begins with a `u8 kind`:
  *
@@ -60,18 +60,19 @@ export const STATUS = {
   cursorMoved: 5,
   /** The record in `basedOn` is no longer part of its log's history. */
   baseGone: 6,
-  /** The log holds the events of a typed state machine, which is its only writer. */
+  /** The log holds the events of a typed state machine, and only that machine may write to it. */
   owned: 7,
   /** A consumer group keeps its dead letters in the log. */
   onlyDeadLetters: 8,
 } as const;
 
 /**
- * Maximum number of operations in a command. It keeps the result small enough for a session to store it for a retry.
+ * Maximum number of operations in a command. The client's session stores the result in case the command is retried, and
+ * this limit keeps the result small enough for that.
  */
 export const MAX_OPERATIONS = 4096;
 
-/** A number that a log keeps under a name, usually how far a reader has come. Position 0 removes it. */
+/** A named position that a log stores, usually how far a reader has read. Setting the position 0 removes the cursor. */
 export interface Cursor {
   /** Unique within its log. */
   readonly name: string;
@@ -79,10 +80,10 @@ export interface Cursor {
   readonly position: number;
 }
 
-/** A cursor that an append sets. The append is refused if somebody else has moved the cursor meanwhile. */
+/** A cursor that an append sets. The append is refused if another writer has moved the cursor in the meantime. */
 export interface CursorMove extends Cursor {
   /**
-   * The position that the cursor must have; 0 if it must not exist.
+   * The position that the cursor must have before the append; 0 if the cursor must not exist.
    * @defaultValue any position before `position`
    */
   readonly from?: number;
@@ -93,7 +94,7 @@ export interface Fenced {
   readonly log: string;
   /** The fence that the log must have. 0 means that no writer may have acquired the log. */
   readonly fence: number;
-  /** A record that must be part of its log's history. The record may have been trimmed. */
+  /** A precondition: this record must be part of its log's history. A record that was trimmed still counts. */
   readonly basedOn?: RecordId;
 }
 
@@ -119,13 +120,14 @@ export type Operation =
 export interface Answer {
   readonly status: number;
   /**
-   * On success, the first index of an append, or the new fence. On a refusal, the value that caused it: the log's next
-   * index, its fence, the cursor's position, or the limit that was reached.
+   * On success: the index of an append's first record, or the new fence. On a refusal: the number that caused the
+   * refusal, which is the log's next index, its fence, the cursor's position, or the limit that was reached.
    */
   readonly value: number;
   /**
-   * Up to 255 further numbers. An append gets one detail if its out-of-line records were checked to be JSON although
-   * the log does not require that. The answers of one command must stay within MAX_KEPT_ANSWER_BYTES.
+   * Up to 255 further numbers. For example, a client checks that out-of-line records are JSON, in case the log requires
+   * that. If the log does not, the append's answer has one detail, which tells the client to skip the check in future.
+   * The answers of one command must stay within MAX_KEPT_ANSWER_BYTES.
    */
   readonly details?: readonly number[];
 }
@@ -134,8 +136,8 @@ const ANSWER_BYTES = 10;
 const NO_CURSOR: Cursor = { name: '', position: 0 };
 
 /**
- * Encodes one operation. `memory` is a buffer to write into, of which the result may be a view, or an initial size.
- * Throws a RangeError if a number is not an integer from 0 to 2^53 - 1.
+ * Encodes one operation. `memory` is either a buffer to write into, or the initial size of a new buffer. The result may
+ * be a view of the given buffer. Throws a RangeError if a number is not an integer from 0 to 2^53 - 1.
  */
 export function encodeOperation(operation: Operation, memory: number | Buffer = 256): Uint8Array {
   if ('basedOn' in operation) {
@@ -173,8 +175,8 @@ export function encodeOperation(operation: Operation, memory: number | Buffer = 
 }
 
 /**
- * Decodes all operations of a command at once, so that a malformed command throws before any is applied. Records are
- * views of `command`. `outOfLineBytes` is the length of the command's out-of-line value.
+ * Decodes all operations of a command up front, so that a malformed command throws before any operation is applied.
+ * Records are views of `command`. `outOfLineBytes` is the length of the command's out-of-line value.
  */
 export function decodeCommand(command: Uint8Array, outOfLineBytes = 0): readonly Operation[] {
   const reader = new ByteReader(command);
@@ -184,7 +186,7 @@ export function decodeCommand(command: Uint8Array, outOfLineBytes = 0): readonly
     const operation = readOperation(reader);
     const outOfLineRecords = outOfLineRecordsOf(operation);
     if (outOfLineRecords !== null && (outOfLineBytes === 0 || endOf(outOfLineRecords) > outOfLineBytes))
-      // This text becomes the command's replicated result, so it keeps its wording.
+      // Do not reword this message. It becomes the command's replicated result, which must be the same in all versions.
       throw new Error('an append names more than its body has');
     operations.push(operation);
   }
@@ -205,7 +207,10 @@ export function encodeAnswers(answers: readonly Answer[]): Uint8Array {
   return writer.written();
 }
 
-/** Decodes a command's result. Throws BAD_FRAME unless it has `count` answers, as when the cluster runs other code. */
+/**
+ * Decodes a command's result. Throws BAD_FRAME if the result does not consist of `count` answers. That can happen if
+ * the cluster runs another state machine.
+ */
 export function decodeAnswers(result: Uint8Array, count: number): readonly Answer[] {
   const reader = new ByteReader(result);
   const answers: Answer[] = [];

@@ -2,8 +2,9 @@
  * How an append to a named log carries its records. There are two forms:
  *
  * - Inline, for small appends. The operation has `u32 count`, and `u32 length, bytes` for each record.
- * - Out of line, for large appends. The records lie in the command's out-of-line value, in the format of records.ts but
- *   with the time 0. The operation has OUT_OF_LINE in place of the count, and then an `OutOfLineRecords`.
+ * - Out of line, for large appends. The records are stored in the command's out-of-line value, in the format of
+ *   records.ts, with each timestamp set to 0. The operation has OUT_OF_LINE in place of the count, and then an
+ *   `OutOfLineRecords`.
  *
  * Out-of-line records are divided into runs of consecutive records. The state machine turns the runs into extents.
  */
@@ -19,7 +20,8 @@ import { joined, RECORD_HEADER_BYTES } from './records.ts';
 const { flag, list, struct, u8, u32 } = codec;
 
 /**
- * An append of at least this size always goes out of line. Compaction normally merges only extents that are smaller.
+ * An append of at least this size always goes out of line. Compaction normally leaves an extent of out-of-line records
+ * unmerged if the extent has at least this size.
  */
 export const MIN_OUT_OF_LINE_BYTES = 16 * 1024;
 export const MAX_RECORD_BYTES = 16 * 1024 * 1024;
@@ -27,7 +29,7 @@ export const MAX_RECORD_BYTES = 16 * 1024 * 1024;
 export const MAX_STORED_BYTES = MAX_RECORD_BYTES + 1024;
 /** Maximum size of a run, unless the run is a single record. */
 export const MAX_RUN_BYTES = 1024 * 1024;
-/** Maximum number of records in an out-of-line value. The leader checks each record, which blocks its event loop. */
+/** Maximum number of records in an out-of-line value. It bounds how long checking a value blocks the leader. */
 export const MAX_OUT_OF_LINE_RECORDS = 250_000;
 const OUT_OF_LINE = 0xffff_ffff;
 
@@ -39,8 +41,8 @@ const RUN = struct({ count: u32, bytes: u32 }).refuse(
     bytes > (count === 1 ? RECORD_HEADER_BYTES + MAX_STORED_BYTES : MAX_RUN_BYTES),
 );
 /**
- * Locates an append's records: the runs lie back to back, from `offset` in the out-of-line value. `isJson` says that
- * each record is JSON. The leader verifies that before it proposes the command.
+ * Locates an append's records in the out-of-line value: the runs are stored back to back, starting at `offset`.
+ * `isJson` claims that each record is JSON. The leader verifies the claim before it proposes the command.
  */
 const OUT_OF_LINE_RECORDS = struct({ offset: u32, isJson: flag, runs: list(u8, RUN) });
 export type OutOfLineRecords = codec.ValueOf<typeof OUT_OF_LINE_RECORDS>;
@@ -55,7 +57,7 @@ export const endOf = ({ offset, runs }: OutOfLineRecords): number =>
 export const RECORDS = codec.custom<NewRecords>(
   (reader) => {
     const count = reader.u32();
-    if (count === 1) return [reader.raw(reader.u32())]; // `push` would reserve room for 16 more
+    if (count === 1) return [reader.raw(reader.u32())]; // Saves memory: `push` would reserve room for 16 more items.
     if (count === OUT_OF_LINE) return OUT_OF_LINE_RECORDS.read(reader);
     const records: Uint8Array[] = [];
     for (let left = count; left > 0; left--) records.push(reader.raw(reader.u32()));
@@ -72,10 +74,13 @@ export const RECORDS = codec.custom<NewRecords>(
   },
 );
 
-/** Returns the bytes that `records` take in an out-of-line value. Throws TOO_LARGE if they exceed a limit. */
+/** Returns the size in bytes of `records` in an out-of-line value. Throws TOO_LARGE if they exceed a limit. */
 export function outOfLineBytesOf(records: readonly Uint8Array[], maxRecordBytes: number): number {
   if (records.length > MAX_OUT_OF_LINE_RECORDS)
-    throw new ScriptoriumError('TOO_LARGE', `an append has at most ${MAX_OUT_OF_LINE_RECORDS} records; split them`);
+    throw new ScriptoriumError(
+      'TOO_LARGE',
+      `an append must have at most ${MAX_OUT_OF_LINE_RECORDS} records; split it into several appends`,
+    );
   let bytes = 0;
   for (const { length } of records) {
     if (length > maxRecordBytes) throw tooLarge('a record has', length, maxRecordBytes);
@@ -86,7 +91,7 @@ export function outOfLineBytesOf(records: readonly Uint8Array[], maxRecordBytes:
 }
 
 export const tooLarge = (what: string, bytes: number, bound: number): ScriptoriumError =>
-  new ScriptoriumError('TOO_LARGE', `${what} ${bytes} bytes, the bound is ${bound}; split them`);
+  new ScriptoriumError('TOO_LARGE', `${what} ${bytes} bytes, but the limit is ${bound}; split the data`);
 
 /** Appends `records` to the out-of-line value that `value` is writing, and returns their location. */
 export function writeOutOfLine(value: ByteWriter, records: readonly Uint8Array[], areJson: boolean): OutOfLineRecords {
@@ -110,15 +115,15 @@ export function writeOutOfLine(value: ByteWriter, records: readonly Uint8Array[]
  */
 export function checkOutOfLineValue(appends: readonly OutOfLineRecords[], parts: readonly Uint8Array[]): void {
   if (appends.flatMap(({ runs }) => runs).reduce((sum, { count }) => sum + count, 0) > MAX_OUT_OF_LINE_RECORDS)
-    throw new Error('the value has too many records');
+    throw new Error('the out-of-line value has too many records');
   const cursor = new PartCursor(parts);
   for (const { offset, runs, isJson: mustBeJson } of appends) {
-    if (offset !== cursor.offset) throw new Error('the appends in the value do not follow each other');
+    if (offset !== cursor.offset) throw new Error('the appends in the out-of-line value are not contiguous');
     for (const { count, bytes } of runs) {
       const end = cursor.offset + bytes;
       for (let left = count; left > 0; left--) {
         const length = cursor.u32();
-        if (cursor.u32() !== 0 || cursor.u32() !== 0) throw new Error('a record has a time of its own');
+        if (cursor.u32() !== 0 || cursor.u32() !== 0) throw new Error('an out-of-line record must have the time 0');
         if (!mustBeJson) cursor.skip(length);
         else if (!isJson(cursor.take(length))) throw new Error('a record is not JSON');
       }
@@ -126,7 +131,7 @@ export function checkOutOfLineValue(appends: readonly OutOfLineRecords[], parts:
     }
   }
   if (cursor.offset !== parts.reduce((sum, { length }) => sum + length, 0))
-    throw new Error('the value contains more than records of named logs');
+    throw new Error('the out-of-line value has extra bytes after its last record');
 }
 
 /** Reads sequentially through several buffers as if they were one. */
@@ -157,7 +162,7 @@ class PartCursor {
   skip(length: number, views?: Uint8Array[]): void {
     for (const end = this.offset + length; this.offset < end; ) {
       const part = this.#parts[this.#part];
-      if (part === undefined) throw new Error('the value ends inside a record');
+      if (part === undefined) throw new Error('the out-of-line value ends inside a record');
       const bytes = Math.min(end - this.offset, part.length - this.#used);
       views?.push(part.subarray(this.#used, this.#used + bytes));
       this.offset += bytes;

@@ -1,8 +1,8 @@
 /**
  * Format of the query with which the leader's flusher (../server/tiers/flusher.ts) asks the state machine for work. The
  * answer is a plan: a list of flushes, compactions and trims. One plan covers only a few logs, so the flusher repeats
- * the query until it has visited all logs in order of their names. Such a pass is a sweep. These queries never leave
- * the worker.
+ * the query until it has visited all logs in order of their names. One such pass over all logs is called a sweep. These
+ * queries are never sent over the network.
  */
 
 import * as codec from '../../../wire/codec.ts';
@@ -17,7 +17,7 @@ const POSITION = struct({ log: NAME_OR_NOTHING_FIELD, index: u64 });
 export type SweepPosition = codec.ValueOf<typeof POSITION>;
 
 export const SWEEP_START: SweepPosition = { log: '', index: 0 };
-/** A plan stops growing when it has this many items. The last step of planning may take it somewhat beyond. */
+/** Planning stops when a plan has this many items. The last step may add several, so a plan can be somewhat larger. */
 export const MAX_PLANNED = 1000;
 
 export const PLAN_QUERY = tagged(
@@ -42,8 +42,9 @@ export const PLAN_QUERY = tagged(
 export type PlanQuery = codec.ValueOf<typeof PLAN_QUERY>;
 
 /**
- * In-memory records to write to a data blob. If `isPlan`, `content` is a `DataBlobPlan`, which tells the scribes where
- * to find the bytes on their own disks. Otherwise `content` is the records.
+ * In-memory records to write to a data blob. If `isPlan` is true, `content` is a `DataBlobPlan`, which tells the
+ * scribes where to find the bytes on their own disks. (It is unrelated to `PLAN` below.) Otherwise `content` holds the
+ * records.
  */
 const FLUSH = struct({ move: MOVE, isPlan: flag, content: bytes(u32) });
 export type Flush = codec.ValueOf<typeof FLUSH>;
@@ -56,8 +57,8 @@ const COMPACTION = struct({ ...LOG_IDENTITY, extents: EXTENTS, hasForeignEnd: fl
 export type Compaction = codec.ValueOf<typeof COMPACTION>;
 
 /**
- * Records to drop from the start of a log: all before `firstIndex`. If `extent` is not null, the flusher must read that
- * extent, and also drop its records that `beforeMillis` and `excessBytes` select.
+ * Records to drop from the start of a log: all records before `firstIndex`. If `extent` is not null, more records may
+ * have to go. The flusher must then read that extent, and apply `beforeMillis` and `excessBytes` to its records.
  */
 const TRIM = struct({
   ...LOG_IDENTITY,

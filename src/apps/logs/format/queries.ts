@@ -1,8 +1,8 @@
 /**
  * Binary format of queries to the named logs' state machine, and of their answers. A query begins with a `u8 kind`.
  *
- * The most frequent query is `read`, so its codec is written by hand. Its answer is a page: some consecutive records of
- * one log, after a head that describes the log.
+ * The most frequent query is `read`, so its codec is written by hand. Its answer is a page, which consists of a head
+ * that describes the log, followed by some consecutive records of that log.
  *
  *   read  log name, u64 first wanted index (0: the oldest), u64 earliest wanted time, u32 maximum number of records,
  *         u32 milliseconds to wait, and optionally u32 `readTokenBytes`
@@ -10,8 +10,8 @@
  *         first record, and the records in the format of records.ts
  *
  * For a long record (over 2 MiB), a page has only the record's header, and the reader fetches the bytes with
- * PART_QUERY. If the records are in data blobs, the answer may have read tokens in place of records; see
- * flushed-page.ts.
+ * PART_QUERY. If the records are in data blobs, the answer may have read tokens in place of records. The reader then
+ * fetches the records directly from the scribes (flushed-page.ts).
  */
 
 import { ByteReader, u32At } from '../../../wire/byte-reader.ts';
@@ -43,25 +43,28 @@ export interface ReadQuery {
   readonly from: number;
   readonly sinceMillis: number;
   readonly limit: number;
-  /** How long a worker may wait until the page has a record. */
+  /** If no record is available yet, how long the worker may wait for one before it answers. */
   readonly waitMillis: number;
-  /** Lets the worker answer with read tokens for about this many bytes. If absent, it must send the records itself. */
+  /**
+   * Allows the worker to answer with read tokens, for about this many bytes of records. If this field is absent, the
+   * worker must send the records themselves.
+   */
   readonly readTokenBytes?: number;
 }
 
-/** What `read` and `follow` yield. */
+/** A record of a named log, as `read` and `follow` yield it. */
 export interface LogRecord extends RecordPlace {
   /**
    * When the record was appended, by the cluster's clock, in milliseconds since 1970. It never decreases within a log.
    */
   readonly timestampMillis: number;
-  /** A view of a buffer that may have a mebibyte or more. Copy the bytes if you keep them for long. */
+  /** The content. It is a view of a buffer that may be 1 MiB or larger, so copy it if you keep it for a long time. */
   readonly bytes: Uint8Array;
 }
 
 /** The answer to one read. `firstIndex` and `nextIndex` describe the whole log, not just the page. */
 export interface Page extends Lineage {
-  /** Whether the log takes no more records. */
+  /** Whether the log is closed, so that no more records can be appended. */
   readonly isClosed: boolean;
   readonly firstIndex: number;
   readonly nextIndex: number;
@@ -74,16 +77,16 @@ export interface Page extends Lineage {
 
 /** The state of one named log. */
 export interface LogStatus {
-  /** Index of the oldest record; if there is none, of the next one. */
+  /** Index of the oldest record. If the log is empty, the index that the next record will get. */
   readonly firstIndex: number;
   /** Index of the newest record, or `firstIndex - 1` if there is none. */
   readonly lastIndex: number;
-  /** The `logId` of the record at `lastIndex`, for use in `after` and `basedOn`; 0 if there is no such log. */
+  /** The `logId` of the record at `lastIndex`, for the options `after` and `basedOn`. 0 if the log does not exist. */
   readonly logId: number;
-  /** The newest fence that `acquire` has given out; 0 if nobody has called it. */
+  /** The newest fence that `acquire` has returned, or 0 if `acquire` was never called. */
   readonly fence: number;
   /**
-   * Size of the records, counting 12 bytes more for each. After a trim or a fork it may be too high for a few seconds.
+   * Total size of the records, plus 12 bytes for each record. May be too high for a few seconds after a trim or a fork.
    */
   readonly bytes: number;
   /** The age and size beyond which old records are dropped. */
@@ -165,7 +168,7 @@ export const LOG_STATUS: codec.Codec<LogStatus> = struct({
   logId: u64,
   fence: u64,
   bytes: u64,
-  /** Decoded into a fresh object, because the caller may change it and RETENTION can return a shared one. */
+  /** Decoded into a new object, because the application may modify it, and `RETENTION.read` may return a shared one. */
   retention: custom((reader) => ({ ...RETENTION.read(reader) }), RETENTION.write),
   cursors: repeated(struct({ name: NAME_FIELD, position: u64 })).convert(
     (cursors) => new Map(cursors.map(({ name, position }) => [name, position])),
@@ -176,16 +179,20 @@ export const LOG_STATUS: codec.Codec<LogStatus> = struct({
 /** Asks for the names that begin with `prefix` and come after `after`. The answer is NAMES. */
 export const LIST_QUERY = tagged(QUERY.list, struct({ prefix: NAME_OR_NOTHING_FIELD, after: NAME_OR_NOTHING_FIELD }));
 
-/** `usedBytes` is the total size of the extents in the data blob. An extent that several logs share counts for each. */
+/**
+ * How much of one data blob is in use. `usedBytes` is the total size of the extents in the data blob. An extent that
+ * several logs share is counted once for each log.
+ */
 const DATA_BLOB_USAGE = struct({ id: u64, bytes: u32, usedBytes: u64, hasOutOfLineValues: flag });
 export type DataBlobUsage = codec.ValueOf<typeof DATA_BLOB_USAGE>;
 
-/** The catalog lists the data blobs that the named logs need. The scribes may delete all others up to `through`. */
+/** Lists the data blobs that the named logs need. Scribes may delete any unlisted one with an id up to `through`. */
 export const CATALOG = struct({
-  /** Index of the log entry with the most recently applied operation. It tells a newer catalog from an older one. */
+  /** Index of the log entry that holds the most recently applied operation. A newer catalog has a higher index. */
   index: u64,
   /**
-   * The list is complete up to this id: of the ids up to here, only those in the next two fields can still be added.
+   * The highest data blob id that the catalog covers. A data blob with an id up to `through` will never be needed again
+   * unless it is in `dataBlobs`, `writing` or `outOfLineDataBlob`.
    */
   through: u64,
   /** Ids of the data blobs that a leader has opened and may still commit. */
@@ -203,8 +210,8 @@ export type Catalog = codec.ValueOf<typeof CATALOG>;
 export const encodeCatalogQuery = (): Uint8Array => Uint8Array.of(QUERY.catalog);
 
 /**
- * Decodes a catalog, and adds the lists that scribes need: `live` has the ids of `dataBlobs`, `open` those being
- * written.
+ * Decodes a catalog, and adds the two lists of ids that scribes need. `live` lists the data blobs in `dataBlobs`, and
+ * `open` lists the data blobs that are still being written.
  */
 export function decodeCatalog(answer: Uint8Array): Catalog & DataBlobCatalog {
   const catalog = CATALOG.decode(answer);
@@ -214,22 +221,25 @@ export function decodeCatalog(answer: Uint8Array): Catalog & DataBlobCatalog {
 
 /**
  * What the state machine reports to the worker's `LogServer` after each batch of entries: the names of the changed
- * logs, separated by spaces, or null if no command was applied. While expiry is held after a restore, that value is
- * wrapped in an object. The usual report is a plain string because every batch sends one, and a string is cheaper.
+ * logs, separated by spaces, or null if no command was applied. During a hold after a restore, when nothing expires,
+ * the names are wrapped in an object. At other times they are not, because a plain string is cheaper to send.
  */
 export type LogsReport = string | null | { readonly isHeld: true; readonly changed: string | null };
 
-/** Asks which of the next SLICE_LOGS logs after the name `after` have records in these data blobs. */
+/**
+ * Asks which logs have records in the data blobs `dataBlobs`. One query examines up to SLICE_LOGS logs, starting after
+ * the name `after`.
+ */
 export const FLUSHED_QUERY = tagged(QUERY.flushed, struct({ after: NAME_OR_NOTHING_FIELD, dataBlobs: list(u32, u64) }));
 export type FlushedQuery = codec.ValueOf<typeof FLUSHED_QUERY>;
 
-/** The first and the last record of one log that lie in those data blobs. */
+/** The indexes of a log's first and last record in the data blobs that FLUSHED_QUERY asked about. */
 const FLUSHED_RANGE = struct({ log: NAME_FIELD, firstIndex: u64, lastIndex: u64 });
 export type FlushedRange = codec.ValueOf<typeof FLUSHED_RANGE>;
-/** The answer to FLUSHED_QUERY. `last` is the name after which to continue, or empty if all logs were visited. */
+/** The answer to FLUSHED_QUERY. `last` is the `after` for the next query, or empty if all logs were visited. */
 export const FLUSHED_RANGES = struct({ last: NAME_OR_NOTHING_FIELD, ranges: repeated(FLUSHED_RANGE) });
 
-/** A client's position in one worker's list of changes. Only that worker understands it, and only until it restarts. */
+/** A client's position in one worker's list of changed logs. Valid only on that worker, until the worker restarts. */
 const MARK = struct({ notifier: u64, sequence: u64 });
 export type Mark = codec.ValueOf<typeof MARK>;
 /** A mark that no worker knows. */
@@ -242,18 +252,19 @@ export const CHANGES_QUERY = tagged(
 );
 export type ChangesQuery = codec.ValueOf<typeof CHANGES_QUERY>;
 
-/** The answer to CHANGES_QUERY. `logs` is null if the worker cannot tell, so that any log may have changed. */
+/** The answer to CHANGES_QUERY. `logs` is null if the worker does not know which logs have changed. */
 export const CHANGES = struct({ mark: MARK, logs: nullable(NAMES) });
 export type Changes = codec.ValueOf<typeof CHANGES>;
 
-/** A query that walks over all logs visits this many at a time. Such a portion is called a slice. */
+/** A scan of all logs is split into queries that each visit at most this many logs. Such a group of logs is a slice. */
 export const SLICE_LOGS = 5000;
 export const MAX_MEASURED_LOGS = 500;
 /** Length of a list of the largest or busiest logs. */
 export const TOP_LOGS = 10;
 
 /**
- * Measures the logs in `names`, and the slice of logs that begins after the name `after`. Used for a worker's status.
+ * Asks for the sizes of the logs in `names`, and of the slice of logs that begins after the name `after`. A worker uses
+ * the answer for its status.
  */
 export const SIZES_QUERY = tagged(
   QUERY.sizes,
@@ -262,12 +273,12 @@ export const SIZES_QUERY = tagged(
 export type SizesQuery = codec.ValueOf<typeof SIZES_QUERY>;
 
 export const SIZES = struct({
-  /** Number of all logs. */
+  /** The total number of logs. */
   count: u64,
   sliceBytes: u64,
   /** The name after which the next slice begins, or empty if this slice reached the end. */
   last: NAME_OR_NOTHING_FIELD,
-  /** The sizes of the logs in `names` that exist, followed by those of the slice's largest logs. */
+  /** The sizes of the logs in `names` that exist, followed by the sizes of the slice's largest logs. */
   sizes: repeated(struct({ name: NAME_FIELD, id: u64, firstIndex: u64, nextIndex: u64, bytes: u64 })),
 });
 export type Sizes = codec.ValueOf<typeof SIZES>;

@@ -2,9 +2,9 @@
  * The encoding of a named log's records, which is the same in memory, in a data blob and in the answer to a read:
  * `u32 length, u64 time in ms, bytes`, little-endian. Records follow each other without gaps.
  *
- * A record that arrived in an out-of-line value is stored with the time 0, because the client encoded it before its
- * time was known. Such a record has the time of the record before it or, if it is the first in its extent, the extent's
- * time.
+ * A record that arrived in an out-of-line value is stored with the time 0, because the client encoded the record before
+ * the leader assigned a time. Its real time is that of the preceding record. If it is the first record of its extent,
+ * its real time is the time that is stored with the extent.
  */
 
 import { u32At } from '../../../wire/byte-reader.ts';
@@ -31,7 +31,8 @@ export function lengthOf(bytes: Uint8Array, count: number): number | null {
 }
 
 /**
- * Replaces each time 0 in `records`, in place, with the previous record's time. For the first, it uses `oldestMillis`.
+ * Replaces each time 0 in `records`, in place, with the time of the preceding record. If the first record has the time
+ * 0, it gets `oldestMillis`.
  */
 export function fillInTimes(records: Uint8Array, oldestMillis: number): Uint8Array {
   for (let at = 0, millis = oldestMillis; at < records.length; at = recordAfter(records, at)) {

@@ -3,8 +3,9 @@
  * Durable Streams, which adds content types, expiry, closing, idempotent producers and forks. A fork is a stream that
  * starts with the records of another stream, its source. ../state/streams.ts has the rules.
  *
- * Each operation and query begins with a `u8 kind`. Omitted fields are 0 or empty. In the answer to an operation, the
- * value is the log's next index, and the first detail is the `logId` of the log's last record.
+ * Each operation and query begins with a `u8 kind`. Omitted fields are 0 or empty. In the `Answer` to an operation
+ * (operations.ts), `value` is the log's next index. The first of the `details` is the `logId` of the log's last record,
+ * which identifies the log epoch of that record. Some statuses add further details.
  */
 
 import type { ByteReader } from '../../../wire/byte-reader.ts';
@@ -43,7 +44,8 @@ export const STREAM_STATUS = {
   /** The append's Stream-Seq header is not greater than that of an earlier append. */
   sequenceRegressed: 55,
   /**
-   * The producer has sent this append before. Further details: its last sequence number, and 1 if the stream is closed.
+   * The producer has sent this append before. Further details: the producer's last sequence number, and a flag that is
+   * 1 if the stream is closed.
    */
   duplicate: 56,
   /** The producer has since begun a newer epoch. Further detail: that epoch. */
@@ -55,7 +57,7 @@ export const STREAM_STATUS = {
   tooManyProducers: 60,
   /** For `create` of a fork: the source was deleted, replaced or trimmed since the caller looked at it. */
   sourceChanged: 61,
-  /** For `create` of a fork: too many records are in memory to copy more. The caller should retry after a flush. */
+  /** For `create` of a fork: it would copy records in memory, and too many await a flush already. Retry later. */
   flushLags: 63,
 } as const;
 
@@ -89,7 +91,10 @@ const FORK_POINT = struct({
   sourceId: u64,
   /** Index of the last record that the fork inherits. */
   lastIndex: u64,
-  /** The index that the HTTP request's offset named; 0 if it had none. Kept, like `subOffset`, to recognize a retry. */
+  /**
+   * The index in the HTTP header `stream-fork-offset`; 0 without that header. `subOffset` is the header
+   * `stream-fork-sub-offset`. Both are stored so that a repeated `create` can be recognized.
+   */
   anchor: u64,
   subOffset: u64,
 });
@@ -137,7 +142,7 @@ export interface AppendToStream {
   readonly producer: Producer | null;
   /** The index that the first record must get. 0 accepts any index. */
   readonly at: number;
-  /** The `logId` in the offset from which `at` was taken. 0 accepts any. See `isOffsetOf`. */
+  /** If `at` comes from a client's offset, the id of the log epoch in that offset (`isOffsetOf`). 0 accepts any. */
   readonly origin: number;
   readonly closes: boolean;
   readonly records: NewRecords;
@@ -172,7 +177,8 @@ const DESCRIBED = withKnownExpiry(
     firstIndex: u64,
     nextIndex: u64,
     /**
-     * When the stream expires unless it is renewed, by the cluster's clock. 0 if it never does, or expiry is on hold.
+     * When the stream expires unless it is renewed, by the cluster's clock. 0 if it never expires, or while expiry is
+     * on hold after a restore.
      */
     deadlineMillis: u64,
     /** The stream's source, the source of that source, and so on. */
@@ -191,7 +197,8 @@ export function mediaTypeOf(contentType: string): string {
 }
 
 /**
- * Extra time that a stream lives beyond its TTL. Reads renew the TTL, and one renewal covers all reads in this time.
+ * Returns the extra time that a stream lives beyond its TTL. Every read must renew the TTL, but a renewal is a write to
+ * the log. Thanks to the extra time, one renewal can stand for all reads during that time.
  */
 export const graceMillis = (ttlSeconds: number): number => Math.min(ttlSeconds * 100, 60_000);
 

@@ -1,7 +1,9 @@
 /**
- * Binary format of the operations that set a log's retention, and of those with which the leader's flusher moves
- * records between the storage tiers, from memory to data blobs and between data blobs. Also defines `Extent`, which
- * locates consecutive records of one log in a data blob. See docs/internals/log-storage.md.
+ * Binary format of two groups of operations on named logs. The first group sets and enforces a log's retention. With
+ * the second, the leader's flusher moves records from memory to data blobs, and from one data blob to another.
+ *
+ * This file also defines `Extent`, which locates consecutive records of one log in a data blob. See
+ * docs/internals/log-storage.md.
  */
 
 import type { ByteReader } from '../../../wire/byte-reader.ts';
@@ -22,8 +24,8 @@ export interface Retention {
    */
   readonly maxAgeMillis?: number;
   /**
-   * Keeps the newest records that fit into this many bytes, counting 12 more for each. The newest record is always
-   * kept.
+   * Keeps the newest records that fit into this many bytes. Each record counts as its size plus 12 bytes. The newest
+   * record is always kept.
    * @defaultValue any size
    */
   readonly maxBytes?: number;
@@ -32,7 +34,7 @@ export interface Retention {
 export const KEEP_ALL: Retention = {};
 
 const BOUNDS = struct({ maxAgeMillis: unlessZero(u64), maxBytes: unlessZero(u64) });
-/** Codec of a retention. Most logs have no limits, and share KEEP_ALL to save memory. */
+/** Codec of a retention. Most logs have no limits, and all of those share the object KEEP_ALL to save memory. */
 export const RETENTION = custom<Retention>((reader) => {
   const bounds = BOUNDS.read(reader);
   return bounds.maxAgeMillis === undefined && bounds.maxBytes === undefined ? KEEP_ALL : bounds;
@@ -47,8 +49,9 @@ const RUN = { firstIndex: u64, count: u32, bytes: u32, oldestMillis: u64 };
 /** An extent is a run together with its place in a data blob. */
 const EXTENT = struct({ dataBlob: u64, offset: u32, ...RUN });
 /**
- * The `dataBlob` of an extent that is still in memory, and has its bytes in `records`. A log's in-memory tail becomes
- * such an extent when an out-of-line append follows it.
+ * The value of `dataBlob` for an extent that is still in memory. Such an extent has its bytes in `records`. It arises
+ * when an out-of-line value is appended to a log whose newest records are not flushed yet: those records become the
+ * extent.
  */
 export const IN_MEMORY = 0;
 export type Extent = codec.ValueOf<typeof EXTENT> & { readonly records?: Uint8Array };
@@ -71,7 +74,7 @@ export const EXTENTS = list(
 /** A run that has been copied into a new data blob. */
 export const MOVE = struct({ ...LOG_IDENTITY, ...RUN });
 export type Move = codec.ValueOf<typeof MOVE>;
-/** Bytes of a move in `commitDataBlob`, besides the name of its log. */
+/** The encoded size of one move in `commitDataBlob`, in bytes, not counting the name of its log. */
 export const MOVE_BYTES = 33;
 
 const OPERATIONS = {
@@ -81,10 +84,10 @@ const OPERATIONS = {
   /** Declares that the runs in `moves` lie back to back in the data blob. Answers with how many moves were accepted. */
   [TIER_OPERATION.commitDataBlob]: struct({ dataBlob: u64, moves: list(u32, MOVE) }),
   /**
-   * Drops the records before `firstIndex`, provided that the log still has this `retention`. If the log's first extent
-   * is then at `dataBlob` and `offset`, it is shortened too: the record `firstIndex` begins `skip` bytes into the
-   * extent, and has the time `oldestMillis`. The leader supplies these two values, because the state machine cannot
-   * read data blobs.
+   * Drops the records before `firstIndex`, provided that the log still has this `retention`. The cut may fall inside an
+   * extent, which `dataBlob` and `offset` identify. If that extent is the first that remains, it is shortened by `skip`
+   * bytes, so that it begins with the record `firstIndex`. `oldestMillis` is the time of that record. The leader
+   * supplies `skip` and `oldestMillis`, because the state machine cannot read data blobs.
    */
   [TIER_OPERATION.cut]: struct({
     ...LOG_IDENTITY,

@@ -1,7 +1,8 @@
 /**
  * Answers a client's question "which logs with this prefix have changed since I last asked?", so that one request can
- * wait for any number of logs. Each worker numbers the changes that it applies, in its own memory. A client presents a
- * mark with the last number that it has seen. If the mark is too old or from another worker, the answer says that any
+ * wait for any number of logs. Each worker numbers the changes that it applies, and keeps these numbers only in memory.
+ * Each answer contains a mark: the id of this notifier and the last change number that the answer covers. The client
+ * sends the mark back with its next request. If the mark is too old or from another worker, the answer says that any
  * log may have changed.
  */
 
@@ -13,10 +14,10 @@ import type { Waiters } from './waiters.ts';
 
 /** How many changed logs are remembered. A client that falls further behind must check all of its logs. */
 const MAX_REMEMBERED_LOGS = 2 ** 17;
-/** Maximum number of names in an answer, which keeps it below 1 MiB. */
+/** Maximum number of names in an answer. It keeps the answer below 1 MiB. */
 const MAX_NAMES = 4096;
 
-/** The key in `Waiters` for requests that wait on a prefix. It cannot be a log's name, because names have no spaces. */
+/** The key in `Waiters` for requests that wait on a prefix. It ends in a space, so it never equals a log's name. */
 const keyOf = (prefix: string): string => `${prefix} `;
 
 export class ChangeNotifier {
@@ -26,7 +27,10 @@ export class ChangeNotifier {
   readonly #id = Number.parseInt(randomHex(6), 16) + 1;
   /** Null until the first query, so that changes are not tracked if no client needs them. */
   #recent: RecentChanges | null = null;
-  /** Number of waiting requests, by the length of their prefix. A change then needs only one lookup for each length. */
+  /**
+   * Number of waiting requests, by the length of their prefix. To find the requests that wait for a changed log,
+   * `changed` shortens the log's name to each of these lengths and looks up the result.
+   */
   readonly #lengths = new Map<number, number>();
 
   constructor(host: LogHost, waiters: Waiters) {
@@ -45,8 +49,8 @@ export class ChangeNotifier {
         millis: waitMillis,
         caller,
         attempt: async () => {
-          // The barrier fails on a worker that is cut off, which would otherwise keep answering that nothing has
-          // changed.
+          // A worker that is cut off from the cluster would keep answering that nothing has changed. On such a worker,
+          // the read barrier fails instead.
           if (isFirst) await this.#host.barrier(caller.timeoutMillis);
           isFirst = false;
           return this.#changes(query);
@@ -92,7 +96,7 @@ interface Change {
   newer: Change | null;
 }
 
-/** The most recently changed logs, in order of their last change. Each appears once, so busy logs evict no others. */
+/** The most recently changed logs, in order of their last change. A log appears once, however often it changes. */
 export class RecentChanges {
   readonly #maxLogs: number;
   readonly #byLog = new Map<string, Change>();
@@ -125,7 +129,10 @@ export class RecentChanges {
     if (this.#byLog.size > this.#maxLogs) this.#forget(this.#oldest as Change);
   }
 
-  /** Returns the logs that changed after `sequence`, oldest change first. Null if that is too old, or in the future. */
+  /**
+   * Returns the logs that changed after `sequence`, oldest change first. Returns null if some of those changes were
+   * evicted, or if `sequence` is above the latest number.
+   */
   since(sequence: number): readonly Pick<Change, 'log' | 'sequence'>[] | null {
     if (sequence < this.#forgotten || sequence > this.sequence) return null;
     const changes: Change[] = [];

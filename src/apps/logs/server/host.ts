@@ -1,6 +1,6 @@
 /**
- * What all parts of the named logs' service on a worker (see server.ts) depend on: the worker, and a few shared
- * objects.
+ * Every worker runs a service for named logs (server.ts). This file defines `LogHost`, which gives the parts of that
+ * service access to the worker and to a few shared objects.
  */
 import type { DataBlobStore } from '../../../net/rpc/data-blobs.ts';
 import type { BuiltInContext } from '../../../node/worker/built-in-service.ts';

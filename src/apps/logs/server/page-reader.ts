@@ -2,9 +2,9 @@
  * Answers reads of named logs on a worker. The answer to a read is a page: about 1 MiB of consecutive records at most.
  *
  * The state machine returns a finished page only if the records are in memory. Otherwise it returns their extents,
- * which say where in the data blobs they lie. This file then either gives the client read tokens for those extents, or
- * fetches the bytes through a cache and builds the page. A long record (over 2 MiB) fits into no page, and is read in
- * parts.
+ * which say where in the data blobs the records lie. `PageReader` then either gives the client read tokens for those
+ * extents, or fetches the bytes through a cache and builds the page. A long record (over 2 MiB) is too large for a
+ * page, and is read in parts.
  */
 
 import { Semaphore } from '../../../base/concurrency.ts';
@@ -29,10 +29,10 @@ import type { Ask, LogHost } from './host.ts';
 import { readTokenPage } from './read-token-page.ts';
 
 /**
- * Maximum number of pages that are built from data blobs at once. Further reads wait, and hold no buffers meanwhile.
+ * Maximum number of pages that are built from data blobs concurrently. Further reads wait without holding any buffers.
  */
 const MAX_FLUSHED_READS = 16;
-/** Timeout for catching up with the replicated log after a data blob could not be read. */
+/** After a data blob could not be read, the worker catches up with the replicated log. This is the timeout for that. */
 const BARRIER_MILLIS = 5000;
 const INDEX_BYTES = 8;
 const NOTHING = new Uint8Array(0);
@@ -61,14 +61,14 @@ export class PageReader {
         ? null
         : await readTokenPage(this.#dataBlobs, decodeFlushedPage(answer)!, query);
     if (tokenPage !== null) return tokenPage;
-    // If this read must queue, drop the answer to save memory, and ask again when its turn comes.
+    // If this read must wait in the queue, discard the answer to save memory. The state machine is queried again later.
     if (!this.#reading.isFree) answer = null;
     return await this.#reading.run(1, async () =>
       this.#resolve(answer ?? (await ask(encodeRead(query))), query, ask, (flushed) => this.#assemble(flushed, query)),
     );
   }
 
-  /** Resolves with the answer to a PART_QUERY. */
+  /** Answers a PART_QUERY: resolves with one part of a long record, or with no bytes if the record is gone. */
   part({ log, id, index, offset }: PartQuery, ask: Ask): Promise<Uint8Array> {
     const query = { log, from: index, sinceMillis: 0, limit: 1, waitMillis: 0 };
     const read = async ({ extents: [extent], head }: FlushedPage): Promise<Uint8Array | Failure> => {
@@ -90,8 +90,10 @@ export class PageReader {
 
   /**
    * Turns the state machine's answer `first` into bytes for the client, using `read` if the answer lists extents.
-   * Compaction may move the records and delete their data blob during the read. So after a failure, this catches up
-   * with the replicated log and asks again. It throws only if the new answer still names the data blob that failed.
+   *
+   * Compaction may move the records and delete their data blob during the read. So after a failed read, this method
+   * catches up with the replicated log and queries the state machine again. It throws only if the new answer still
+   * names the data blob that failed.
    */
   async #resolve(
     first: Uint8Array,
@@ -141,7 +143,8 @@ interface Failure extends Pick<Extent, 'dataBlob'> {
 }
 
 /**
- * Returns the error for the reader. RANGE_GONE becomes CORRUPT, because a reader would take it for a deliberate trim.
+ * Converts a failed read of a data blob into the error for the client. RANGE_GONE becomes CORRUPT, because the client
+ * would take RANGE_GONE to mean that the records were trimmed on purpose.
  */
 function unreadable({ log }: ReadQuery, { dataBlob, error }: Failure): unknown {
   if (!isScriptoriumError(error) || error.code !== 'RANGE_GONE') return error;
@@ -204,7 +207,10 @@ class PageBuilder {
 }
 
 const MAX_CACHED_BYTES = 16 * 1024 * 1024;
-/** Reading ahead pauses while this many bytes are being loaded. More would be evicted before they are used. */
+/**
+ * Reading ahead pauses while this many bytes are being loaded. Any further bytes would be evicted from the cache before
+ * they are used.
+ */
 const MAX_LOADING_BYTES = MAX_CACHED_BYTES / 2;
 
 interface Part {
@@ -262,5 +268,8 @@ class DataBlobCache {
   }
 }
 
-/** The memory that an entry may take. Its bytes are a view of whole blocks, so up to a block is added at each end. */
+/**
+ * Returns the most memory that a cache entry can occupy. Data blobs are read in whole blocks, so the buffer behind the
+ * entry may be up to one block longer at each end.
+ */
 const weightOf = ({ length }: Part): number => length + 2 * BLOB_BLOCK_BYTES;

@@ -10,7 +10,10 @@ import { encodeReadTokenPage, type FlushedPage, isLong, PAGE_BYTES, PART_BYTES }
 import { decodePageHead, type ReadQuery } from '../format/queries.ts';
 import type { Extent } from '../format/tiers.ts';
 
-/** Scribes send whole blocks. If extents are smaller than this on average, most of what a client receives is waste. */
+/**
+ * Read tokens are used only if the extents have at least this size on average. Scribes send whole blocks, so with
+ * smaller extents most of what a client receives would be wasted.
+ */
 const MIN_MEAN_BYTES = BLOB_BLOCK_BYTES;
 
 /** Resolves with an encoded `ReadTokenPage`, or with null if the worker should deliver the records itself. */
@@ -30,8 +33,9 @@ export async function readTokenPage(
 }
 
 /**
- * Returns the leading extents that the reader needs up to their end, as many as fit into `readTokenBytes`. Returns none
- * for a search by time. The worker handles such searches, and reads that want only a few records of an extent.
+ * Returns the extents to cover with read tokens: the first extents of the page, as many as fit into `readTokenBytes`.
+ * Stops at an extent whose last records the reader does not want, and returns nothing for a search by time. In both
+ * cases, the worker delivers the records itself.
  */
 function wantedOf(
   { extents, head }: FlushedPage,
@@ -51,8 +55,8 @@ function wantedOf(
 }
 
 /**
- * Returns the byte ranges to fetch for an extent: none if it is in memory, several for a long record, and otherwise
- * one.
+ * Returns the byte ranges to fetch for an extent. That is normally one range. An extent in memory needs none, and a
+ * record above PART_BYTES needs several.
  */
 function rangesOf(extent: Extent): DataBlobRange[] {
   const { dataBlob, offset, bytes, records } = extent;
@@ -66,8 +70,8 @@ function rangesOf(extent: Extent): DataBlobRange[] {
 }
 
 /**
- * Divides the extents into requests, each with at most PAGE_BYTES or a single range. Small requests can be spread over
- * several scribes, and do not delay a scribe's appends for long.
+ * Divides the extents into requests of at most PAGE_BYTES each. A larger range gets a request of its own. Small
+ * requests can be spread over several scribes, and do not delay a scribe's appends for long.
  */
 function requestsFor(extents: readonly Extent[]): DataBlobRange[][] {
   const requests: DataBlobRange[][] = [];

@@ -1,13 +1,13 @@
 /**
  * The service that runs beside the named logs' state machine on every worker. A state machine can neither wait nor do
- * I/O, so this service does both for it. It changes logs only by proposing operations, as a client would.
+ * I/O, so this service does both for it. The service changes logs only by proposing operations, as a client would.
  *
  * The worker passes each query to `LogServer.read` first, and calls `applied` with the names of the logs that changed.
  *
  * - page-reader.ts fetches records that have been flushed to data blobs.
- * - waiters.ts holds long polls. They wait for records (this file), for a consumer group's work (waiting-consumers.ts),
- *   or for a change of any log (change-notifier.ts).
- * - summary.ts measures the logs, and status.ts turns the result into status, alarms and metrics.
+ * - waiters.ts keeps long polls waiting. A long poll waits for records (this file), for a consumer group's work
+ *   (waiting-consumers.ts), or for a change of any log (change-notifier.ts).
+ * - summary.ts gathers statistics about the logs, and status.ts turns them into status, alarms and metrics.
  * - tiers/flusher.ts flushes and compacts records, on the leader only.
  */
 
@@ -144,7 +144,7 @@ export class LogServer implements BuiltInService {
     }
   }
 
-  /** Takes the state machine's `LogsReport` for a batch of entries, and wakes the requests that wait for those logs. */
+  /** Wakes the requests that wait for changed logs. `given` is the state machine's `LogsReport` for one batch. */
   applied(given: unknown): void {
     const report = given as LogsReport | undefined;
     const isHeld = typeof report === 'object' && report !== null;
@@ -173,7 +173,7 @@ export class LogServer implements BuiltInService {
 
   /**
    * Deletes the streams that have expired, to free their space and to notify their waiting readers. Correctness does
-   * not depend on this, because the state machine also deletes an expired stream before any operation on it.
+   * not depend on this sweep, because the state machine also deletes an expired stream before any operation on it.
    */
   async wake(): Promise<void> {
     const { readApplied, loggedMillis, sender } = this.#host;
@@ -198,16 +198,14 @@ export class LogServer implements BuiltInService {
   }
 }
 
-/**
- * Answers reads of records. If a read has no records to return yet, holds it until its log changes or its time is up.
- */
+/** Answers reads of records. A read that finds no records yet waits until its log changes or its wait time expires. */
 class WaitingPages {
   readonly #host: LogHost;
   readonly #pages: PageReader;
   readonly #waiters: Waiters;
   /**
-   * Reads in progress, by log and then by query, so that identical reads share one result. A log's entries are removed
-   * when the log changes, so that a later read never gets an outdated page.
+   * Reads in progress, by log and then by query, so that identical reads share one result. When a log changes, its
+   * reads are removed from this map, so that a later read never gets an outdated page.
    */
   readonly #underWay = new Map<string, Map<string, Promise<Uint8Array>>>();
 

@@ -26,7 +26,7 @@ export interface LogStats {
   readonly records: number;
   /** The size of its records, with 12 bytes of header for each. */
   readonly bytes: number;
-  /** Records appended in about the last second. It is also 0 if the log was not measured a second ago. */
+  /** Records appended in about the last second. It is 0 if the previous refresh of the summary skipped this log. */
   readonly recordsPerSecond: number;
 }
 
@@ -39,7 +39,8 @@ export interface GroupStats extends GroupStatus {
 }
 
 /**
- * A summary of the named logs, about a second old. `bytes` and `largest` can lag by another second for each 5,000 logs.
+ * A summary of the named logs, refreshed once a second. Each refresh measures the next 5,000 logs, so `bytes` and
+ * `largest` can be out of date by one more second for every 5,000 logs.
  */
 export interface LogsStatus {
   /** How many logs there are. */
@@ -56,15 +57,18 @@ export interface LogsStatus {
     /** The part of `dataBlobBytes` that is cold: it is in the archive, and scribes need not keep it. Absent if 0. */
     readonly coldBytes?: number;
   };
-  /** The error if this worker leads and its flushing or compaction fails. If the failure lasts, appends are refused. */
+  /** Set on the leader while its flushing or compaction fails: the error. If the failure lasts, appends are refused. */
   readonly flushError?: string;
-  /** Set while expiry and timers are on hold after a restore. Unlike the measurements, this is always current. */
+  /** Set while expiry and timers are on hold after a restore. Unlike the other fields, it is never out of date. */
   readonly isHeld?: boolean;
   /** Up to ten logs, the largest first. */
   readonly largest: readonly LogStats[];
-  /** Up to ten logs, the busiest first. Among very many busy logs, they come from a sample. */
+  /** Up to ten logs, the busiest first. If very many logs are busy, these ten are chosen from a sample. */
   readonly busiest: readonly LogStats[];
-  /** The number of consumer groups, and up to 20 of them: stuck groups first, then by lag. Absent if there are none. */
+  /**
+   * The number of consumer groups, and up to 20 of them. Groups that need an operator come first, and then those that
+   * lag most. Absent if there are no groups.
+   */
   readonly groups?: { readonly count: number; readonly lagging: readonly GroupStats[] } | undefined;
 }
 
@@ -103,8 +107,8 @@ const FAILING_FLUSH: AlarmKind = {
 };
 
 /**
- * Raises or clears the alarms of named logs. All workers have the same state, so only the leader raises alarms about
- * it.
+ * Raises or clears the alarms of named logs. Only the leader raises alarms about the replicated state, because every
+ * worker would report the same.
  */
 export function updateLogsAlarms(alarms: Alarms, logs: LogsStatus, leads: boolean): void {
   const { isHeld, flushError } = logs;
@@ -114,13 +118,14 @@ export function updateLogsAlarms(alarms: Alarms, logs: LogsStatus, leads: boolea
   });
   const groups = leads ? (logs.groups?.lagging ?? []) : [];
   const stopped = groups.filter(({ trimmed }) => trimmed > 0);
-  updateGroupAlarm(alarms, STOPPED_GROUP, 'records that were trimmed unread have stopped', stopped);
+  updateGroupAlarm(alarms, STOPPED_GROUP, 'unprocessed records were trimmed, which has stopped', stopped);
   const refused = groups.filter((group) => group.refused > 0);
   updateGroupAlarm(alarms, REFUSED_DEAD_LETTERS, 'a dead-letter log refuses the records of', refused);
 }
 
 /**
- * Updates an alarm about `groups`. Names of groups and logs are user data, so they go in the cause, not the message.
+ * Raises an alarm about `groups`, or clears it if the list is empty. The names of groups and logs are user data, so
+ * they go in the alarm's `cause` and not in its message.
  */
 function updateGroupAlarm(alarms: Alarms, kind: AlarmKind, problem: string, groups: readonly GroupStats[]): void {
   const message = groups.length === 0 ? null : `${problem} ${formatCounted(groups.length, 'consumer group')}`;
@@ -164,7 +169,7 @@ function describeGroup({ log, name, lag, pending, deadLetters, trimmed, refused 
   const parts = [`lag ${formatCount(lag)}`, `${formatCount(pending)} pending`];
   if (deadLetters > 0) parts.push(`${formatCounted(deadLetters, 'dead letter')} so far`);
   if (refused > 0) parts.push(`${formatCount(refused)} refused by the dead-letter log`);
-  if (trimmed > 0) parts.push(`STOPPED: ${formatCount(trimmed)} trimmed under it; call skipTrimmed()`);
+  if (trimmed > 0) parts.push(`STOPPED: ${formatCount(trimmed)} trimmed before being processed; call skipTrimmed()`);
   return `group ${name} of ${log}: ${parts.join(', ')}`;
 }
 
@@ -207,7 +212,7 @@ const groupTable = (groups: readonly GroupStats[]): StatusTable => ({
     why: '',
     cells: [
       `${shortened(name)} of ${shortened(log)}` +
-        (trimmed > 0 ? `: stopped, ${formatCount(trimmed)} trimmed under it` : ''),
+        (trimmed > 0 ? `: stopped, ${formatCount(trimmed)} trimmed before being processed` : ''),
       ...[lag, pending, deadLetters].map(formatCount),
     ],
   })),

@@ -1,9 +1,10 @@
 /**
- * Keeps the summary of the named logs that a worker's status shows: their number and size, and the largest and busiest.
+ * Maintains the summary of the named logs in a worker's status: the number of logs, their total size, and the largest
+ * and busiest logs.
  *
- * Measuring all logs at once would block the state machine. So a refresh, once a second, measures only a sample of the
- * recently changed logs, and the next slice (5,000 logs) of a pass over all logs. Refreshing stops after a complete
- * pass without changes, and resumes at the next change.
+ * Measuring all logs in one query would block the state machine. So the summary is refreshed once a second, and each
+ * refresh measures only a sample of the recently changed logs, plus a "slice" of 5,000 logs. Successive slices form a
+ * "pass" over all logs. Refreshing stops after a pass during which no log has changed, and resumes at the next change.
  */
 
 import type { Alarms } from '../../../base/alarms/alarms.ts';
@@ -23,7 +24,7 @@ import type { Ask, LogHost } from './host.ts';
 import type { LogStats, LogsStatus } from './status.ts';
 
 const REFRESH_MILLIS = 1000;
-/** Maximum number of lists of changed logs that are sampled between two refreshes. */
+/** Each call of `applied` reports one list of changed logs. The sample holds at most this many such lists. */
 const MAX_SAMPLES = 32;
 
 /** Fetches further fields of the summary, such as those of consumer groups. It is called at each refresh. */
@@ -36,8 +37,8 @@ export class LogSummary {
   readonly #alarms: Alarms;
   readonly #clock: Pick<Clock, 'now' | 'setTimer'>;
   /**
-   * Every `stride`-th list of changed logs since the last refresh. When the sample is full, it is halved and `stride`
-   * doubles.
+   * A sample of the lists that `applied` has received since the last refresh. It holds every `stride`-th list. When the
+   * sample is full, every second list is discarded and `stride` doubles.
    */
   #sample = { lists: [] as string[], stride: 1, seen: 0 };
   /** The current pass: the last name visited, the bytes so far, and whether a log has changed since the pass began. */
@@ -67,7 +68,10 @@ export class LogSummary {
     return this.#status;
   }
 
-  /** Notes that logs have changed. `names` is separated by spaces. Every write gets here, so it is split only later. */
+  /**
+   * Notes that logs have changed. `names` holds their names, separated by spaces. This method runs for every write, so
+   * the work of splitting `names` is left to the next refresh.
+   */
   applied(names: string): void {
     const sample = this.#sample;
     if (sample.seen++ % sample.stride === 0 && sample.lists.push(names) === MAX_SAMPLES) {
@@ -122,7 +126,10 @@ export class LogSummary {
     }
   }
 
-  /** Empties the sample, and returns the logs to measure: those in the summary now, and the most often changed. */
+  /**
+   * Empties the sample, and returns the names of the logs to measure: the logs that the summary shows now, and the logs
+   * that occur most often in the sample.
+   */
   #takeCandidates(): readonly string[] {
     const counts = new Map<string, number>();
     for (const list of this.#sample.lists)

@@ -1,6 +1,6 @@
 /**
- * Long polling on a worker: holds a request until one of the named logs that it depends on has changed, and then tries
- * the request again. The owner calls `changed` for each log that the state machine reports as changed.
+ * Long polling on a worker: delays a request until one of the named logs that it depends on has changed, and then tries
+ * the request again. The owner of a `Waiters` calls `changed` for each log that the state machine reports as changed.
  */
 
 import { onAbort } from '../../../base/abort.ts';
@@ -10,7 +10,7 @@ import type { Caller } from '../../../node/worker/service.ts';
 
 /** Maximum number of requests that wait at one worker. Each takes about a kilobyte. */
 export const MAX_WAITERS = 65_536;
-/** A wait ends this long before the caller's deadline, so that the answer still arrives. */
+/** A wait ends this long before the caller's deadline, so that the answer reaches the caller in time. */
 const RETURN_TRIP_MILLIS = 250;
 
 /**
@@ -64,7 +64,10 @@ export class Waiters {
     if (this.#isStopped) throw stopped();
     if (signal?.aborted === true) throw gone();
     if (this.#all.size >= this.#maxWaiters)
-      throw new ScriptoriumError('OVERLOADED', `${this.#maxWaiters} readers wait at this worker; use another one`);
+      throw new ScriptoriumError(
+        'OVERLOADED',
+        `${this.#maxWaiters} readers are already waiting at this worker; use another worker`,
+      );
     const waiter = new Waiter();
     const longest = Math.max(timeoutMillis / 2, timeoutMillis - RETURN_TRIP_MILLIS);
     const cancelTimer = systemClock.setTimer(Math.min(millis, longest), () => waiter.end(null));
@@ -117,5 +120,5 @@ export class Waiters {
   }
 }
 
-const stopped = (): ScriptoriumError => new ScriptoriumError('NO_LEADER', 'this worker has stopped or restarts');
+const stopped = (): ScriptoriumError => new ScriptoriumError('NO_LEADER', 'this worker has stopped or is restarting');
 const gone = (): ScriptoriumError => new ScriptoriumError('ABORTED', 'the reader is gone', { outcome: 'not-executed' });

@@ -2,9 +2,9 @@
  * Holds the requests of consumers that wait at this worker for records of their consumer group. A consumer waits for an
  * offer, which says that records are available, and then reserves them with a replicated `receive` operation.
  *
- * Waking all consumers for each record would flood the log with futile operations. So the worker wakes only as many
- * consumers as there are records for. The worker never reserves records on a consumer's behalf, because the consumer
- * may have disconnected, and the records would then be blocked until their deadline.
+ * Waking all consumers for each record would flood the log with futile operations. So the worker wakes only enough
+ * consumers to take the available records. The worker never reserves records on a consumer's behalf, because the
+ * consumer may have disconnected, and the records would then be blocked until their reservation expires.
  */
 
 import { type Clock, systemClock } from '../../../base/clock.ts';
@@ -31,7 +31,7 @@ export class WaitingConsumers {
   readonly #host: LogHost;
   readonly #waiters: Waiters;
   readonly #clock: Clocks;
-  /** By log, and by id of the group. */
+  /** The queue of each group, by the name of the group's log and then by the group's id. */
   readonly #queues = new Map<string, Map<number, Queue>>();
   #lastWaiter = 0;
 
@@ -42,15 +42,16 @@ export class WaitingConsumers {
   }
 
   /**
-   * Waits until the group has work for this consumer, and resolves with an encoded `Offer`. On timeout, it offers
-   * nothing.
+   * Waits until the group has work for this consumer, and resolves with an encoded `Offer`. After a timeout, that offer
+   * has no records.
    */
   async offer(query: OfferQuery, caller: Caller): Promise<Uint8Array> {
     const question = OFFER_QUERY.encode({ ...query, nowMillis: this.#clock.loggedMillis() });
     const answer = await this.#host.read(question, caller.timeoutMillis);
     const first = OFFER.decode(answer);
     if (first === null || query.waitMillis === 0) return answer;
-    // Wait on a key that cannot be a log's name (it has a space), so that only the group's queue wakes this request.
+    // `#waiters` wakes requests by the name of a log. This name has a space, so no log can have it, and only `wake`
+    // below wakes this request.
     const waitName = `consumer ${++this.#lastWaiter}`;
     let outcome = null as Outcome | null;
     const wake = (given: Outcome): void => {
@@ -99,10 +100,11 @@ class Queue {
   readonly #consumers: Consumer[] = [];
   /** Number of records that woken consumers are expected to reserve, and have not reserved yet. */
   #promised = 0;
-  /** When the queue stops waiting for those consumers. */
+  /** The time at which the queue stops expecting the woken consumers to reserve the `#promised` records. */
   #promisedUntil = 0;
   /**
-   * How many consumers are woken for each record. It doubles while none responds, to get past disconnected consumers.
+   * How many consumers are woken for each record. The number doubles whenever the woken consumers fail to respond, so
+   * that a connected consumer is reached quickly even if many have disconnected.
    */
   #overbooking = 1;
   /** The group's running total of reserved records, as of the last offer. An increase shows that consumers respond. */
@@ -129,7 +131,7 @@ class Queue {
   }
 
   /**
-   * Fetches the group's offer and wakes consumers for it. If a fetch is running, another follows when that one ends.
+   * Fetches the group's offer and wakes consumers for it. If a fetch is already running, fetches again after it ends.
    */
   check(): void {
     this.#isOutdated = this.#isChecking;
@@ -169,8 +171,8 @@ class Queue {
       const { max, wake } = this.#consumers.pop() as Consumer;
       this.#promised += Math.max(1, Math.min(max, offer.ready));
       wake({ offer: { ...offer, exhausted } });
-      // Only the first consumer is asked to move exhausted records to the dead-letter log, unless consumers fail to
-      // respond.
+      // Only the first woken consumer is asked to move the exhausted records (those that have used up `maxDeliveries`)
+      // to the dead-letter log. But if consumers have failed to respond, every woken consumer is asked.
       if (this.#overbooking === 1) exhausted = [];
     }
     if (wasIdle) this.#promisedUntil = now + TAKE_MILLIS;
@@ -182,10 +184,11 @@ class Queue {
   }
 
   /**
-   * Removes the queue if no consumer waits and no woken consumer is expected. The queue must outlive its last consumer:
-   * if this worker's clock is ahead of the leader's, it offers records that the leader does not yet consider due.
-   * Without `#promised`, the consumer would come back empty-handed, be woken again at once, and repeat that in a tight
-   * loop.
+   * Removes the queue if no consumer is waiting and `#promised` is 0.
+   *
+   * `#promised` must survive even when no consumer is waiting. If this worker's clock is ahead of the leader's, the
+   * worker offers records that the leader does not yet consider due. The woken consumer then gets no record, and waits
+   * again. A new queue would wake that consumer immediately, and this would repeat in a tight loop.
    */
   #endIfIdle(): void {
     if (this.#consumers.length > 0 || this.#promised > 0) return;

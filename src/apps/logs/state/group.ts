@@ -3,12 +3,12 @@
  * and the pending records: those that were taken and not acknowledged. It has only indexes, never the bytes of a
  * record.
  *
- * A consumer first reserves a record, and then reports its delivery to a handler. Only deliveries are counted. If a
- * delivery's deadline passes with no response, the record may have crashed its consumer. It is then a suspect, and is
- * handed out alone.
+ * A consumer first reserves a record, and then reports a delivery, which means that it passes the record to a handler.
+ * Only deliveries count towards `maxDeliveries`; reservations do not. If a delivery's deadline passes with no response,
+ * the record may have crashed its consumer. The record is then a suspect, and is handed out alone.
  *
- * A record that has used up `maxDeliveries` is exhausted. It moves to the dead-letter log, where it is called a letter.
- * A user can later send letters back to the group, which then delivers their records again.
+ * A record that has used up `maxDeliveries` is exhausted. It is copied to the dead-letter log, and the copy is called a
+ * letter. A user can later send letters back to the group, which then delivers their records again.
  */
 import type { ByteReader } from '../../../wire/byte-reader.ts';
 import type { ByteWriter } from '../../../wire/byte-writer.ts';
@@ -80,15 +80,19 @@ export class Group {
   readonly #logs: Logs;
   /** The pending records by index. They are in ascending order, except for records that were sent back. */
   readonly #pending = new Map<number, Pending>();
-  /** Where the letters lie that have not been sent back. */
+  /** The range of the dead-letter log that holds this group's letters, except those that were sent back. */
   #letters: DeadLetterRange = { log: '', logId: 0, from: 0, end: 0 };
   /**
-   * For each unfinished record that was sent back, maps its index to its letter's index. In the order of the letters.
+   * For each record that was sent back and is not finished yet, maps the record's index to its letter's index. The map
+   * is ordered by the letters' indexes.
    */
   readonly #sentBack = new Map<number, number>();
   /** The records that were sent back and are not pending yet. They are handed out before new records. */
   readonly #queued = new Set<number>();
-  /** Running total of reservations and attempted moves. Workers watch it to see whether consumers respond to offers. */
+  /**
+   * Running total of reserved records and of attempts to move a record to the dead-letter log. Workers watch it to see
+   * whether consumers respond to offers.
+   */
   #taken = 0;
   #deadLetters = 0;
 
@@ -165,8 +169,9 @@ export class Group {
         break;
       case GROUP_OPERATION.deliver:
       case GROUP_OPERATION.deliverShared: {
-        // Another record may crash the consumer before this record's handler begins. Excuse the first such delivery, so
-        // that a record never becomes a dead letter without having been tried.
+        // With `deliverShared`, the consumer handles several records concurrently, and another record may crash it
+        // before this record's handler begins. So a first delivery of this kind cannot exhaust the record. Otherwise a
+        // record could become a dead letter without having been tried.
         const isExcused = kind === GROUP_OPERATION.deliverShared && record.deliveries === 0;
         if (!isDelivered)
           Object.assign(record, { deliveries: record.deliveries + 1, token, reservation: 0, isExcused });
@@ -192,10 +197,11 @@ export class Group {
   }
 
   /**
-   * Moves a record to the dead-letter log by calling `append`, if the record is exhausted and due. Returns whether it
-   * moved. If `append` returns false, the record stays pending, and is due again after `ackMillis`. `isSecondStep`
-   * marks the follow-up operation for a record that was too long for the first. It is accepted without waiting for that
-   * time.
+   * Moves a record to the dead-letter log by calling `append`, if the record is exhausted and due. Returns whether the
+   * record moved. If `append` returns false, the record stays pending, and is due again after `ackMillis`.
+   *
+   * A record that is too long for a command takes two operations, and `append` returns false in the first.
+   * `isSecondStep` is true for the second operation, which is accepted even though the record is not due again yet.
    */
   moveDeadLetter(
     index: number,
@@ -220,7 +226,7 @@ export class Group {
 
   /**
    * Queues the record of a dead letter for delivery, and returns a SEND_BACK code. Letters must be sent back in order,
-   * so that `#letters.from` alone records which have been.
+   * so that one number is enough to track them: those before `#letters.from` have been sent back.
    */
   sendBack({ logId, after, letter, index }: SendBack): number {
     const { from, end } = this.#letters;
@@ -276,8 +282,8 @@ export class Group {
   }
 
   /**
-   * The index up to which the group no longer needs its log's records. It never decreases: records that were sent back
-   * do not count, because their bytes are in their dead letters.
+   * The index up to which the group no longer needs its log's records. It never decreases. A record that was sent back
+   * does not lower it, because the record's bytes can be read from its dead letter.
    */
   get floor(): number {
     for (const index of this.#pending.keys()) if (!this.#sentBack.has(index)) return index - 1;
@@ -285,9 +291,9 @@ export class Group {
   }
 
   /**
-   * Whether the group needs an operator: records were trimmed before it finished them, or a dead letter was refused.
-   * Only the oldest pending record is checked for a refusal, because a refused record stays pending and ends up the
-   * oldest.
+   * Whether the group needs an operator: records were trimmed before it finished them, or a record could not be moved
+   * to the dead-letter log. Only the oldest pending record is checked for a failed move, because such a record stays
+   * pending and eventually becomes the oldest.
    */
   isStuck(span: Span): boolean {
     const [oldest] = this.#pending.values();

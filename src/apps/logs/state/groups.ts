@@ -32,7 +32,7 @@ import { type Answer, STATUS } from '../format/operations.ts';
 import type { NewRecords } from '../format/out-of-line.ts';
 import { Group, type Span } from './group.ts';
 
-/** What groups need of the table of logs. */
+/** The part of the table of named logs (table.ts) that groups use. */
 interface Logs {
   readonly ledger: { readonly admitsCopies: boolean };
   readonly streams: { isJson(id: number): boolean; declareJson(name: string): void };
@@ -48,11 +48,11 @@ interface Logs {
 const DEFAULTS: GroupSettings = { ackMillis: 30_000, maxPending: 1000, maxDeliveries: 0, deadLetter: '' };
 const MAX_GROUPS_IN_LOG = 100;
 /**
- * Limit for the sum of `maxPending` over all groups. Each group reserves its share up front, so none can starve
- * another.
+ * The limit for the sum of `maxPending` over all groups. (`maxPending` is how many unacknowledged records a group may
+ * have.) A group's full `maxPending` is counted when the group is opened, so no group can starve another later.
  */
 const MAX_RESERVED = 1_000_000;
-/** Each group counts for at least this much of MAX_RESERVED, which limits the number of groups. */
+/** A group with a smaller `maxPending` still counts this much towards MAX_RESERVED. This caps the number of groups. */
 const MIN_RESERVED = 100;
 /** Maximum number of groups that a worker's status lists. */
 const MAX_SHOWN = 20;
@@ -61,12 +61,12 @@ export class Groups {
   readonly #logs: Logs;
   readonly #byLog = new Map<string, Group[]>();
   /**
-   * A cache for `keepLettersIn`: the groups that use or have used each log for dead letters. Null if it must be
-   * rebuilt.
+   * A cache for `keepLettersIn`. Maps the name of a dead-letter log to the groups that use it or have used it. Null if
+   * the cache must be rebuilt.
    */
   #byLetterLog: Map<string, Set<Group>> | null = null;
   #reserved = 0;
-  /** The highest group id or reservation token so far. Both come from this counter. */
+  /** The highest number so far that `#nextNumber` has returned, as a group id or as the token of a reservation. */
   #lastNumber = 0;
 
   constructor(logs: Logs) {
@@ -101,8 +101,8 @@ export class Groups {
   }
 
   /**
-   * Whether any group keeps its dead letters in the log `name`. Such a log refuses ordinary appends. Otherwise a writer
-   * could forge a dead letter, and sending it back would make the group handle a record that its log never had.
+   * Whether any group keeps its dead letters in the log `name`. Such a log refuses ordinary appends. Dead letters can
+   * be sent back to their group for a retry, so a forged one would make the group handle a record that never existed.
    */
   keepLettersIn(name: string): boolean {
     if (this.#byLog.size === 0) return false;
@@ -155,7 +155,7 @@ export class Groups {
     }
   }
 
-  /** Yields the counters, and then one piece for each group. */
+  /** Yields the pieces of a snapshot: first `#lastNumber` and the number of groups, then one piece for each group. */
   *snapshot(): Generator<Uint8Array, void> {
     const head = new ByteWriter(12);
     head.u64(this.#lastNumber);
@@ -179,7 +179,10 @@ export class Groups {
     }
   }
 
-  /** Returns the number of groups, and the status of up to MAX_SHOWN: stuck groups first, then those that lag most. */
+  /**
+   * Returns the number of groups, and the status of up to MAX_SHOWN of them. Groups that need an operator come first,
+   * and then those that lag most.
+   */
   #lagging(): Lagging {
     const all = [...this.#byLog].flatMap(([log, groups]) => {
       const { records } = this.#logs.at(log);
@@ -222,7 +225,11 @@ export class Groups {
     return done(group.id);
   }
 
-  /** Applies `deadLetter` or `longDeadLetter`. ../format/groups.ts describes the two steps for a long record. */
+  /**
+   * Moves a record to the group's dead-letter log. Normally the operation `deadLetter` carries the record. A record
+   * that is too long for this takes two steps: `deadLetter` without the record only returns `details`, from which the
+   * consumer builds the dead letter, and `longDeadLetter` then appends that dead letter.
+   */
   #moveDeadLetter(group: Group, operation: MoveDeadLetter, context: EntryContext): Answer {
     const { log, index } = operation;
     const { deadLetter } = group.settings;

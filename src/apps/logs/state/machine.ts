@@ -3,13 +3,13 @@
  * its result has one answer for each. This file decodes commands and answers queries. The state is in the other files:
  *
  * - table.ts has all logs by name, with their fences and cursors, and applies the operations.
- * - records.ts has the records of one log: the newest in memory (the tail), and the locations of the rest (the
- *   extents).
+ * - records.ts has the records of one log. The newest records are in memory (the tail). Of the older, flushed records
+ *   it has only the locations (the extents).
  * - groups.ts has the consumer groups, and streams.ts has what the HTTP protocol Durable Streams adds to a log.
  * - tiers/ tracks the data blobs, and plans and applies the work of the leader's flusher.
  *
- * The state machine does no I/O. It answers a read of flushed records with their extents, and ../server/ gets the
- * bytes.
+ * The state machine does no I/O. It answers a read of flushed records with their extents, and the service in ../server/
+ * then fetches the records from the data blobs.
  */
 
 import { type BuiltInStateMachine, outOfLineValueOf } from '../../../node/machine/built-in-contract.ts';
@@ -128,7 +128,10 @@ function list(table: LogTable, { prefix, after }: { prefix: string; after: strin
   return writer.written();
 }
 
-/** Answers a FLUSHED_QUERY: finds the records that lie in the given data blobs, in the next SLICE_LOGS logs. */
+/**
+ * Answers a FLUSHED_QUERY: returns, for each log, the range of records that are stored in the given data blobs. One
+ * query examines at most SLICE_LOGS logs, in name order, beginning after the name `after`.
+ */
 function flushedIn(table: LogTable, { after, dataBlobs }: FlushedQuery): Uint8Array {
   const wanted = new Set(dataBlobs);
   const ranges: FlushedRange[] = [];
@@ -149,7 +152,7 @@ function flushedIn(table: LogTable, { after, dataBlobs }: FlushedQuery): Uint8Ar
   return FLUSHED_RANGES.encode({ last: '', ranges });
 }
 
-/** An answer lists extents of about this many bytes: enough for the page, and for the worker to read ahead. */
+/** An answer lists extents until they cover about this many bytes: one page, plus some for the worker to read ahead. */
 const LISTED_BYTES = 5 * PAGE_BYTES;
 const MAX_LISTED_EXTENTS = 64;
 
@@ -164,7 +167,8 @@ function pageOf(records: Records, head: Uint8Array, from: number, limit: number)
   let position = records.positionOf(from);
   let bytes = 0;
   let bytesInMemory = 0;
-  // List at least two extents. A read by time may match nothing in the first, and would then return an empty page.
+  // List at least two extents. In a read that starts at a given time, all records of the first extent may be too old,
+  // and the page would be empty without a second extent.
   const wantsMore = (): boolean =>
     extents.length < 2 || (bytes < LISTED_BYTES && bytesInMemory < PAGE_BYTES && extents.length < MAX_LISTED_EXTENTS);
   for (; position < records.extents.length && wantsMore(); position++) {

@@ -9,8 +9,8 @@ import { type Producer, STREAM_STATUS, TEXT } from '../format/streams.ts';
 
 const MAX_PRODUCERS = 10_000;
 /**
- * A producer is evicted for a new one only after this long without an append, because its retries are then not
- * recognized.
+ * When a stream has MAX_PRODUCERS, a new producer may evict only a producer that has been idle for this long. Evicting
+ * an active producer would be unsafe, because the stream would no longer recognize that producer's retries.
  */
 const MIN_IDLE_MILLIS = 3_600_000;
 

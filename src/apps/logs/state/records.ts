@@ -2,8 +2,8 @@
  * The records of one named log, as the state machine holds them: a list of extents, which locate older records in data
  * blobs, followed by the tail, which has the newest records in memory.
  *
- * The state machine cannot read a data blob, so it cannot split an extent. Until the leader rewrites them, two kinds of
- * extent therefore contain records that are not part of the log:
+ * The state machine cannot read a data blob, so it cannot split an extent. Two kinds of extent therefore contain
+ * records that are not part of the log, until the leader rewrites these extents:
  *
  * - After a trim, the first extent may begin with dropped records. `firstIndex` hides them.
  * - A fork is a log that starts with the records of another log, and shares its extents. The last shared extent may
@@ -27,7 +27,7 @@ export class Records {
   /** Other classes may read `extents`, `tail` and `origins`, but must not change them. */
   readonly extents: Extents;
   readonly tail = new Tail();
-  /** The commands in which the in-memory records arrived. Null if none is known. */
+  /** The log entries in which the in-memory records arrived, which makes flushing cheaper. Null if none is known. */
   origins: Origins | null = null;
   readonly #ledger: Ledger;
   #firstIndex = 1;
@@ -82,8 +82,8 @@ export class Records {
   }
 
   /**
-   * Turns the tail into in-memory extents, so that an extent of out-of-line records can follow. The boundaries depend
-   * only on the records, and not on the tail's buffers, because those differ between workers.
+   * Turns the tail into in-memory extents, so that an extent of out-of-line records can follow. All workers must get
+   * the same extents. So their boundaries depend only on the records, not on the tail's buffers, which may differ.
    */
   #sealTail(): void {
     const { extents, tail } = this;
@@ -98,7 +98,8 @@ export class Records {
   }
 
   /**
-   * Drops the records up to and including `index`. Deleting a log must drop all this way, to release its data blobs.
+   * Drops the records up to and including `index`. When a log is deleted, call this for all its records, so that its
+   * data blobs are released.
    */
   truncatePrefix(index: number): void {
     const first = Math.min(index + 1, this.nextIndex);
@@ -109,8 +110,8 @@ export class Records {
   }
 
   /**
-   * Returns the records before `nextIndex` for a new log. The extents are shared, and the tail is copied. Retention is
-   * not.
+   * Returns the records before `nextIndex` for a new log. The fork shares the extents and gets a copy of the tail. It
+   * does not inherit `retention`.
    */
   fork(nextIndex: number): Records {
     const fork = new Records(this.#ledger);
@@ -129,7 +130,7 @@ export class Records {
     return Math.max(0, this.extents.countBelow('firstIndex', index + 1) - 1);
   }
 
-  /** Whether the extent at `position` ends with records of the log that this one was forked from. */
+  /** Whether the extent at `position` has a foreign end: records that the original log got after the fork point. */
   hasForeignEnd(position: number): boolean {
     const { firstIndex, count } = this.extents.at(position);
     return firstIndex + count !== this.#endOf(position);
@@ -150,8 +151,8 @@ export class Records {
   }
 
   /**
-   * Returns where to start looking for the first record at or after the given time. The index is exact if the record is
-   * inside the tail. Otherwise it is a lower bound, at the start of an extent.
+   * Returns the index at which to start looking for the first record with the given time or a later one. The index is
+   * exact if that record is inside the tail. Otherwise it is a lower bound, at the start of an extent.
    */
   indexSince(timestampMillis: number): number {
     if (this.tail.oldestMillis < timestampMillis) return this.tail.indexSince(timestampMillis);
@@ -160,9 +161,9 @@ export class Records {
   }
 
   /**
-   * Records that a flush or compaction has copied some records to `extent`, and releases their old place: the start of
-   * the tail, or whole extents. Returns false, and changes nothing, if the indexes, sizes or times do not match. It is
-   * fine if some of the records were trimmed after they were copied.
+   * Switches some records to their new place, `extent`, to which a flush or compaction has copied them. Their old place
+   * is released: either the start of the tail, or whole extents. Returns false, and changes nothing, if the indexes,
+   * sizes or times do not match. Some of the records may have been trimmed since they were copied.
    */
   place(extent: Extent): boolean {
     const end = extent.firstIndex + extent.count;
@@ -211,8 +212,9 @@ export class Records {
   }
 
   /**
-   * Drops the records before `firstIndex`. If the first extent is still the one that the leader read for this cut, also
-   * shortens that extent by `skip` bytes, so that the dropped records no longer count as used space.
+   * Drops the records before `firstIndex`. The leader has read the extent at `dataBlob` and `offset`, and found that
+   * the record `firstIndex` begins `skip` bytes into it. If that is still the first extent, it is shortened by `skip`
+   * bytes, so that the dropped records no longer count as used space.
    */
   cut({ firstIndex, dataBlob, offset, skip, oldestMillis }: Cut): void {
     this.truncatePrefix(firstIndex - 1);
@@ -247,7 +249,8 @@ export class Records {
   }
 
   /**
-   * Fills a new object from what `describe` wrote. `next` returns the pieces of `snapshot`. Throws if they are damaged.
+   * Fills a new object from what `describe` wrote. Each call of `next` returns the next piece that `snapshot` yielded.
+   * Throws if the pieces are damaged.
    */
   restore(reader: ByteReader, next: () => Uint8Array): void {
     this.#firstIndex = reader.u64();

@@ -1,7 +1,7 @@
 /**
- * Answers the SIZES_QUERY, from which a worker builds the summary of named logs in its status. One query measures the
- * logs that it names, and a slice of SLICE_LOGS logs in order of name. That bound keeps it from delaying commands for
- * long.
+ * Answers the SIZES_QUERY, from which a worker builds the summary of named logs in its status. Measuring all logs in
+ * one query would delay commands for too long. So a query measures only the logs in `names`, and the next SLICE_LOGS
+ * logs in order of name after the name `after`.
  */
 import { type LogSize, type Sizes, type SizesQuery, SLICE_LOGS, TOP_LOGS } from '../format/queries.ts';
 import type { LogTable } from './table.ts';

@@ -44,10 +44,10 @@ interface Log extends Lineage {
   readonly records: { readonly firstIndex: number; readonly nextIndex: number; retention: Retention };
 }
 
-/** What streams need of the table. */
+/** The methods of the table of logs (table.ts) that `Streams` uses. */
 export interface StreamLogs {
   at(name: string): Log;
-  /** Whether expiry is suspended, as it can be after a restore until an operator releases the hold. */
+  /** Whether expiry is suspended. A restore can suspend it until an operator releases the hold. */
   isHeld(): boolean;
   isForDeadLetters(name: string): boolean;
   /** Whether the limit on the number of logs allows one more. */
@@ -104,7 +104,8 @@ export class Streams {
   }
 
   /**
-   * Deletes the stream if it has expired. The table calls this before every operation, so none sees an expired stream.
+   * Deletes the stream if it has expired. The table calls this before every operation, so that no operation sees an
+   * expired stream.
    */
   expire(name: string, timeMillis: number): void {
     if (this.#expiring.size > 0 && this.isExpired(this.#logs.at(name).id, timeMillis)) this.#logs.delete(name);
@@ -115,7 +116,8 @@ export class Streams {
   }
 
   /**
-   * Makes the log a JSON stream, creating it if necessary. Does nothing if it has had records or has stream settings.
+   * Makes the log a JSON stream, and creates the log if it is missing. Does nothing if the log has ever had records, or
+   * already has stream settings.
    */
   declareJson(name: string): void {
     const found = this.#logs.at(name);
@@ -125,7 +127,7 @@ export class Streams {
     if (!this.#streams.has(id)) this.#add(new Stream(name, id, JSON_SETTINGS, null));
   }
 
-  /** Replaces a log's settings with those of a JSON stream or a byte stream that never expires. */
+  /** Resets a log's stream settings to the defaults, with no expiry. `isJson` chooses between JSON and bytes. */
   reset(name: string, isJson: boolean): void {
     const old = this.#open(name, this.#logs.at(name).id);
     const settings = isJson ? JSON_SETTINGS : DEFAULT_SETTINGS;
@@ -151,8 +153,8 @@ export class Streams {
   }
 
   /**
-   * Called when the log `id` was deleted. Forgets its stream unless that has forks. Forgetting a fork may in turn
-   * release its soft-deleted source, and that source's source.
+   * Called when the log `id` has been deleted. Removes its `Stream`, unless the stream still has forks. Removing the
+   * last fork of a soft-deleted source removes that source too, and so on up the chain of sources.
    */
   deleted(id: number): void {
     let stream = this.#streams.get(id);
@@ -229,7 +231,7 @@ export class Streams {
     return id !== 0 && id === sourceId && lastIndex >= records.firstIndex - 1 && lastIndex < records.nextIndex;
   }
 
-  /** Whether an existing log has the settings that a `create` asks for, which makes the `create` a harmless repeat. */
+  /** Whether an existing log has the settings that a `create` requests. If so, the `create` is a harmless retry. */
   #matches({ id, isClosed, records }: Log, { settings: wanted, retention, closes, fork }: CreateStream): boolean {
     const { settings = DEFAULT_SETTINGS, parentage = null } = this.#streams.get(id) ?? {};
     const isSameFork =
@@ -272,7 +274,7 @@ export class Streams {
   }
 
   /**
-   * Returns the status of an append according to all rules except those for producers. `done` means that it is allowed.
+   * Checks an append against all rules except those for producers. Returns a status, which is `done` if it is allowed.
    */
   #check(operation: AppendToStream, log: Log, stream: Stream | undefined): number {
     const { producer, streamSequence, records, at, origin } = operation;
@@ -351,13 +353,16 @@ export class Streams {
 }
 
 /**
- * Whether a producer gets this rejection even if the stream is closed. The producer must still learn that its append is
- * already stored, or that a newer epoch has replaced it.
+ * Whether this rejection takes precedence over "stream is closed". Even on a closed stream, a producer must learn that
+ * its append is already stored, or that a newer producer epoch has replaced its own.
  */
 const outranksClosure = ([status]: ProducerRejection): boolean =>
   status === STREAM_STATUS.duplicate || status === STREAM_STATUS.staleEpoch;
 
-/** Where a fork came from. `anchor` and `subOffset` are kept from the request, to recognize a repeated `create`. */
+/**
+ * Where a fork came from. `anchor` and `subOffset` are the fork point as the HTTP request gave it. They are kept to
+ * recognize a retry of the `create`.
+ */
 interface Parentage {
   readonly sourceId: number;
   /** The records before this index were inherited from the source. */

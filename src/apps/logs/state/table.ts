@@ -1,7 +1,7 @@
 /**
- * The root of the named logs' replicated state: all logs by name. It applies each operation, or passes it on to the
- * consumer groups, the streams or tiers/apply.ts, and it writes and restores snapshots. Only committed entries change
- * the state, so it is equal on all workers.
+ * The root of the named logs' replicated state: a table of all logs by name. The table applies each operation, or
+ * passes it on to groups.ts, streams.ts or tiers/apply.ts. It also writes and restores snapshots. Only committed
+ * entries change the state, so the state is the same on all workers.
  *
  * A typed state machine also embeds a table, and appends its events to logs in it. Such logs are "owned": clients can
  * read them, but cannot append to them.
@@ -42,7 +42,7 @@ export interface NamedRecords extends Lineage {
   /** Whether the log holds the events of a typed state machine, and refuses all other appends. */
   readonly isOwned: boolean;
   readonly records: Records;
-  /** Highest number that `acquire` has given out for this log; 0 if nobody has called it. */
+  /** The last fence that `acquire` has issued for this log; 0 if it has issued none. */
   readonly fence: number;
   readonly cursors: ReadonlyMap<string, number>;
 }
@@ -56,7 +56,7 @@ interface Log extends NamedRecords {
   cursors: Map<string, number>;
 }
 
-/** Stays below V8's limit of 2^24 entries in a Map. */
+/** Maximum number of logs. It stays below V8's limit of 2^24 entries in a Map. */
 const MAX_LOGS = 2 ** 23;
 /** Maximum number of cursors in a log. It keeps the log's status small enough for one answer. */
 const MAX_CURSORS = 1000;
@@ -93,7 +93,7 @@ export class LogTable {
   });
   readonly #logs = new Map<string, Log>();
   readonly #names = new SortedNames();
-  /** The owned logs that the running code has declared, which cannot be deleted. This set is not in snapshots. */
+  /** The owned logs that the running code has passed to `declare`. They cannot be deleted. Not stored in snapshots. */
   readonly #declared = new Set<string>();
   /**
    * The highest fence so far. All logs share this counter, so a fence never becomes valid again after its log is
@@ -103,10 +103,13 @@ export class LogTable {
   /** The highest id of a log or of an epoch (see ../format/epochs.ts) so far. */
   #lastId = 0;
   #isHeld = false;
-  /** The logs that have changed since `takeChanged`; null if no operation was applied. This set is not in snapshots. */
+  /** The logs changed since the last `takeChanged`; null if no operation was applied since. Not stored in snapshots. */
   #changed: Set<string> | null = null;
 
-  /** Returns and forgets the names of the changed logs, separated by spaces. Null if no operation was applied. */
+  /**
+   * Returns the names of the logs that have changed since the last call, separated by spaces. Returns null if no
+   * operation was applied since the last call.
+   */
   takeChanged(): string | null {
     const changed = this.#changed;
     this.#changed = null;
@@ -147,21 +150,22 @@ export class LogTable {
   }
 
   /**
-   * Begins a new epoch in every log after a restore, and begins a hold if the restore asked for one. An existing hold
-   * continues, so that restoring or recovering a held cluster does not make its records expire.
+   * Begins a new epoch in every log after a restore, and begins a hold if the restore requested one. A hold that is
+   * already in force continues, so that restoring or recovering a held cluster does not make its records expire.
    */
   clusterRestored({ holds }: RestoreMark, { index }: EntryContext): void {
     this.#isHeld ||= holds;
     this.#lastId = Math.max(this.#lastId, index);
     for (const log of this.#logs.values()) {
       const firstIndex = log.records.nextIndex;
-      // Replace even an epoch that is empty here, because it may have had records in the lost part of the history.
+      // Replace even an epoch that has no records, because it may have had some in the history that the restore lost.
       log.epochs = epochsBefore(log.epochs, firstIndex).concat({ id: ++this.#lastId, firstIndex });
     }
   }
 
   /**
-   * Makes `name` an owned log that is open and cannot be deleted. `isJson` is ignored if the log has ever had records.
+   * Makes `name` an owned log that is not closed and cannot be deleted. `isJson` says whether its records are JSON, and
+   * is ignored if the log has ever had records.
    */
   declare(name: string, isJson: boolean): void {
     const log = this.#open(name);
@@ -173,8 +177,8 @@ export class LogTable {
   }
 
   /**
-   * Appends a typed state machine's events. The caller has checked that this is allowed. A log that begins with one is
-   * owned.
+   * Appends a typed state machine's events. The caller must have checked that the append is allowed. A log whose first
+   * record is an event becomes an owned log.
    */
   emit(name: string, records: readonly Uint8Array[], areJson: boolean, context: EntryContext): void {
     this.#begin(name, context);
@@ -194,12 +198,12 @@ export class LogTable {
   }
 
   /**
-   * Prepares for a change to the log `name` (null: to no single log). Marks the log as changed, and deletes it if
-   * expired.
+   * Prepares for a change to the log `name`: marks the log as changed, and deletes the log if it has expired. `name` is
+   * null for an operation that does not concern one particular log.
    */
   #begin(name: string | null, { index, timestampMillis }: EntryContext): void {
     this.#changed ??= new Set();
-    // Keep ids above the entry's index, which jumps ahead after a restore. No id from the lost history is then reused.
+    // Keep new ids above the entry's index. Indexes jump ahead after a restore, so no id of the lost history is reused.
     this.#lastId = Math.max(this.#lastId, index);
     this.ledger.index = index;
     if (name === null) return;
@@ -273,8 +277,8 @@ export class LogTable {
     const log = existing ?? this.#open(name);
     this.#store(log, records, timestampMillis);
     if (cursor !== null) this.#moveCursor(log, cursor);
-    // The detail tells the client that this log is not a JSON stream, so it can stop checking that its records are
-    // JSON.
+    // The client has checked that its records are JSON, but only a JSON stream requires that. For any other log,
+    // `details: [1]` tells the client that it can skip the check from now on.
     const wasCheckNeedless = isOutOfLine(records) && records.isJson && !this.streams.isJson(log.id);
     return wasCheckNeedless
       ? { status: STATUS.done, value: nextIndex, details: [1] }
@@ -326,7 +330,8 @@ export class LogTable {
   }
 
   /**
-   * Returns the refusal if creating the missing `log`, or adding `cursor` to it, would exceed a limit. Otherwise null.
+   * Returns a refusal if a limit forbids creating the log (when `log` is undefined) or adding `cursor` to it. Otherwise
+   * returns null.
    */
   #refusal(log: Log | undefined, cursor: Cursor | null): Answer | null {
     if (log === undefined) return this.#logs.size === MAX_LOGS ? { status: STATUS.full, value: MAX_LOGS } : null;
@@ -393,8 +398,8 @@ export class LogTable {
   }
 
   /**
-   * Fills a new table from the pieces of `snapshot`. Throws if they are damaged. The caller must `declare` its logs
-   * again.
+   * Fills a new table from the pieces that `snapshot` has yielded. Throws if they are damaged. Afterwards, a typed
+   * state machine must call `declare` again for its logs.
    */
   restore(pieces: Iterable<Uint8Array>): void {
     const iterator = pieces[Symbol.iterator]();
@@ -433,7 +438,7 @@ const MAX_LIST_LENGTH = 1024;
 
 /** A sorted set of names. It is split into many short lists, because inserting into one huge array would be slow. */
 class SortedNames {
-  /** Each list is sorted and not empty, and all its names come before those of the next one. */
+  /** Each list is sorted and not empty, and all its names come before the names of the next list. */
   readonly #lists: string[][] = [];
 
   /** Adds a name, which must not be in the set. */

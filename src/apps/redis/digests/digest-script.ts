@@ -4,25 +4,27 @@
  * functions read values with ordinary commands, so a digest does not depend on internal encodings or on the Redis
  * version.
  *
- * A "probe" names a slice, as `[key, type, count, at]`. `count` is the most elements to read; with 0, only the key's
- * type and expiry are read. `at` says where the slice is, in a form that depends on the type, and is `false` for the
- * first slice. Values that grow at their end are walked backwards, so that the walk terminates.
+ * A "probe" names a slice, as `[key, type, count, at]`. `count` is the maximum number of elements to read; with 0, only
+ * the key's type and expiry are read. `at` says where the slice is, in a form that depends on the type, and is `false`
+ * for the first slice. Values such as lists are read from their end to their beginning. Reading forwards might never
+ * finish while clients keep appending.
  *
- * Even a replica hides keys that have expired by its own clock, and clocks differ. So everything that expires before
- * the time `horizon` counts as absent, and a digest is valid only if it was computed before that time.
+ * Every Redis server, even a replica, hides keys that have expired by its own clock, and clocks differ. So the scripts
+ * agree on a time in the near future, `horizon`, and everything that expires before that time counts as absent. A
+ * digest is valid only if it was computed before `horizon`.
  */
 export const DIGEST_SCRIPT = String.raw`#!lua flags=no-writes,allow-stale
 local call = redis.call
 local STRING_BYTES_PER_ELEMENT, MAX_HASHED_BYTES = 256, 1048576
 local horizon
-local work = 0 -- about the microseconds spent
+local work = 0 -- an estimate of the microseconds spent so far
 
 local function now()
   local time = call('TIME')
   return time[1] * 1000 + time[2] / 1000
 end
 
--- Replies are read as UTF-8, so each byte is sent as one character.
+-- The worker decodes replies as UTF-8, which would damage binary data. So each byte is encoded as one UTF-8 character.
 local function asText(bytes)
   return (bytes:gsub('[\128-\255]', function(char)
     local byte = char:byte()
@@ -72,7 +74,8 @@ local SIZES = {
   vectorset = 'VCARD', array = 'ARCOUNT',
 }
 
--- Reading a hash makes a primary delete its expired fields. So the head of a key is read once, before that.
+-- Returns a key's type, expiry and size. They are cached, because reading a hash can change them: a primary then
+-- deletes the hash's expired fields.
 local heads = {}
 local function headOf(key)
   if not heads[key] then
@@ -84,7 +87,7 @@ local function headOf(key)
   return heads[key]
 end
 
--- Each returns the contents of a slice, and where the next one is.
+-- One function for each type. Each returns the contents of a slice, and the position of the next slice.
 local readers = {}
 
 local function backwards(size, count, at)
@@ -106,7 +109,7 @@ end
 function readers.zset(key, size, count, at)
   local first, last, after = backwards(size, count, at)
   local items = call('ZRANGE', key, first, last, 'WITHSCORES')
-  -- Versions print scores differently, and only some encodings keep the sign of a zero.
+  -- Normalize the scores. Redis versions print them differently, and only some encodings keep the sign of a zero.
   for i = 2, #items, 2 do
     local score = tonumber(items[i])
     items[i] = score == 0 and '0' or string.format('%.17g', score)
@@ -114,7 +117,8 @@ function readers.zset(key, size, count, at)
   return { size, items }, after
 end
 
--- Sets and hashes have no order. A small one is read whole, and of a large one the probe names the members.
+-- Sets and hashes have no order, so a slice cannot be a range. A small one is read whole. For a large one, the probe
+-- lists the names of the members to read.
 function readers.set(key, size, count, names)
   if names then return { size, #names > 0 and call('SMISMEMBER', key, unpack(names)) } end
   return size <= count and unordered(call('SMEMBERS', key))
@@ -122,7 +126,8 @@ end
 
 local function lastingFields(key, names)
   if #names == 0 then return {} end
-  local expiries = redis.pcall('HPEXPIRETIME', key, 'FIELDS', #names, unpack(names)) -- older servers have none
+  -- Older servers do not have this command. It then fails, and the fields count as having no expiry.
+  local expiries = redis.pcall('HPEXPIRETIME', key, 'FIELDS', #names, unpack(names))
   local fields = {}
   for i, value in ipairs(call('HMGET', key, unpack(names))) do
     local expiry = expiries[i] or -1
@@ -136,8 +141,8 @@ function readers.hash(key, size, count, names)
   return size <= count and unordered(lastingFields(key, call('HKEYS', key)))
 end
 
--- First the entries, then each group with its pending entries. Times of delivery are each server's own. Counts of deliveries and
--- of entries read are left out, because ordinary use makes them differ.
+-- Reads first the stream's entries, then each group with its pending entries. Delivery times, delivery counts and the
+-- count of entries read are left out, because they differ between servers in normal use.
 function readers.stream(key, size, count, at)
   local position, from = unpack(at or { 0, '+' })
   if position == 0 then
@@ -166,7 +171,8 @@ end
 
 function readers.array(key, size, count, at)
   local first = at or '0'
-  local items = call('ARSCAN', key, first, '9007199254740991', 'LIMIT', count) -- Lua counts no further
+  -- 9007199254740991 is 2^53 - 1. Lua cannot represent larger indexes exactly.
+  local items = call('ARSCAN', key, first, '9007199254740991', 'LIMIT', count)
   local last = items[#items]
   local isFull = type(last) == 'table' and #items == count
   return { size, items }, isFull and string.format('%.0f', last[1] + 1)
@@ -180,7 +186,7 @@ local function digestOf(probe)
   if head.kind ~= kind or count == 0 then return digest({ head.kind, head.expiry }) end
   local isRead, contents, after = pcall(readers[kind], key, head.size, count, at)
   if not isRead then return nil end
-  -- A hash ends with its last field.
+  -- If all fields of a hash count as absent, so does the key, because Redis deletes a hash with its last field.
   if kind == 'hash' and contents == '0' then return '' end
   return digest({ kind, head.expiry, contents }), after
 end

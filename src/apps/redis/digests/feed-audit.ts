@@ -1,8 +1,10 @@
 /**
  * Detects a Redis server that has diverged from the log while the worker feeds it, that is, replays the leader's logged
- * changes ("effects") into it. Such a server must execute every effect, and no other write. State hashes can miss a
- * violation: they leave some data out, and a leader whose own state is unchanged logs none. So this class watches two
- * counters in the server's `INFO`: its writes, and the effects that it answered with an error.
+ * changes ("effects") into it. Such a server must execute every effect, and no other write.
+ *
+ * Comparing state hashes is not enough to check this: the hashes leave some data out, and the leader logs no hash while
+ * its own state is unchanged. So this class watches two counters in the server's `INFO`: the number of writes, and the
+ * number of effects that the server has answered with an error.
  */
 import type { Control } from '../process/control.ts';
 
@@ -11,7 +13,7 @@ export class FeedAudit {
   /** The server's write count at the last check. Null if the server was fed since then. */
   #writes: number | null = null;
   #refusals = 0;
-  /** Whether the server has answered an effect with an error. The owner resets this flag after acting on it. */
+  /** Whether the server has answered an effect with an error. `RedisHost` resets this flag after acting on it. */
   hasRefused = false;
 
   constructor(control: Control) {

@@ -2,10 +2,11 @@
  * Computes and compares the state hashes of the Redis engine. The worker decides when to do so, and acts on a
  * difference.
  *
- * Hashing all keys at once would block the Redis server. So the leader walks its keys in short steps. Each step yields
- * a "check": the digests of some slices of keys (see digest-script.ts), as they are at one byte offset of the server's
- * replication stream. The leader logs the check as a state hash, right after the changes ("effects") up to that offset.
- * When a learner reaches that entry, its server digests the same slices and compares.
+ * Hashing all keys in one call would block the Redis server. So the leader walks its keys in short steps. Each step
+ * yields a "check": the digests of some slices, where a slice is a part of one key's value (see digest-script.ts). A
+ * check describes the data at one byte offset of the server's replication stream. The leader logs the check as a state
+ * hash, right after the changes ("effects") up to that offset. When a learner reaches that entry, its server computes
+ * the digests of the same slices and compares them.
  */
 
 import { idleClock, systemClock } from '../../../base/clock.ts';
@@ -24,17 +25,18 @@ local MAX_WORK, MAX_COUNT, SLICE_BYTES, MAX_NAME_BYTES = 2000, 256, 65536, 4096
 local began = now()
 horizon = math.floor(began) + ${VALID_MILLIS}
 
--- Both are read first: the deletion of expired keys that this script causes comes later in the stream.
+-- Read the offset and the key counts first. Reading keys can delete expired ones, which would change both.
 local info = call('INFO', 'replication', 'keyspace')
 local offset = tonumber(info:match('master_repl_offset:(%d+)'))
 local sizes = sizesIn(info)
 
--- cursor: of SCAN, false at its end. keys: what is left of its last reply. kind, at: how far the last of these is done.
+-- The position of the walk. cursor: the SCAN cursor, or false when the scan is complete. keys: the unfinished keys of
+-- the last SCAN reply. kind, at: the type of the last of those keys, and the position of its next slice.
 local walk = ARGV[1] == '' and { database = 0, cursor = '0', keys = {} } or cjson.decode(ARGV[1])
 local database, probes, digests = walk.database, {}, {}
 call('SELECT', database)
 
--- The names that are short enough for the log.
+-- Returns the names in items that are short enough to be logged.
 local function short(items, stride)
   local names = {}
   for i = 1, #items, stride do
@@ -51,7 +53,7 @@ local function countFor(key, head)
   return math.max(1, math.min(MAX_COUNT, math.floor(SLICE_BYTES * math.max(1, head.size) / bytes)))
 end
 
--- Adds the next slice of a key to the check. Returns where the one after it is.
+-- Adds the next slice of a key to the check. Returns the position of the following slice, if there is one.
 local function probeNext(key, at)
   local head = headOf(key)
   local count, cursor = countFor(key, head), nil
@@ -95,7 +97,7 @@ if not walk.cursor and #walk.keys == 0 then
 end
 
 local check = cjson.encode({ sizes = sizes, database = database, probes = probes, digests = digests })
-local millis = math.min(now() - began, work / 400) -- on a crowded machine, most of the time is that of other processes
+local millis = math.min(now() - began, work / 400) -- on a busy machine, other processes inflate the elapsed time
 return { offset, horizon, asText(check), walk and asText(cjson.encode(walk)) or '', math.ceil(millis) }
 `;
 
@@ -121,7 +123,7 @@ export function decodeCheck(hashes: Uint8Array): Check {
 }
 
 export interface Step {
-  /** The offset in the replication stream at which `check` holds. */
+  /** The offset in the replication stream at which `check` was computed. */
   readonly offset: number;
   readonly check: Check;
   /** The position at which the next step continues. Empty if the walk is complete. */
@@ -159,17 +161,18 @@ export async function takeStep(control: Control, from: Uint8Array): Promise<Step
 }
 
 /**
- * The pauses between steps keep them within this share of the server's time, and this many log bytes per millisecond.
+ * Limits on the speed of the walk, which pauses between steps to stay within them. The steps take at most TIME_SHARE of
+ * the server's time, and add at most BYTES_PER_MILLI to the log.
  */
 const TIME_SHARE = 1 / 50;
 const BYTES_PER_MILLI = 64;
 
 /**
  * Logs checks that cover all the leader's keys, slowly enough that clients do not notice. Resolves when the last check
- * is committed, and never settles if the barrier ends first. Rejects if the server refuses or is gone.
+ * is committed. Never settles if `barrier` is closed before that. Rejects if the server refuses or is gone.
  *
- * `unrepaired` returns keys to leave out. These keys may rightly differ on learners until exactness/repair.ts has
- * replicated them again.
+ * `unrepaired` returns the keys to leave out. These keys are expected to differ on learners until exactness/repair.ts
+ * has replicated them again.
  */
 export function logStateHashes(
   control: Control,
@@ -219,7 +222,7 @@ local found = difference()
 return found and now() < horizon and asText(found)
 `;
 
-/** Returns whether a check is too old to verify, as most are when a worker replays the log. */
+/** Returns whether a check is too old to verify. Most checks are too old when a worker replays the log. */
 export const isOutdated = ({ horizon }: Check): boolean => systemClock.wallMillis() >= horizon;
 
 /**

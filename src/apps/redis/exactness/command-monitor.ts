@@ -1,7 +1,7 @@
 /**
- * Reports selected commands that the leader's Redis server executes, by means of `MONITOR`. Some stream commands change
- * data without appearing in the replication stream (see consumer-watch.ts). When a script calls them, `MONITOR` is the
- * only way to find out. It slows the server down, so repair.ts starts it only when it is needed.
+ * Reports selected commands that the leader's Redis server executes, by means of `MONITOR`. Some commands for Redis
+ * Streams change data without appearing in the replication stream (see consumer-watch.ts). If a script calls such a
+ * command, only `MONITOR` reveals the call. `MONITOR` slows the server down, so repair.ts starts it only when needed.
  */
 import type { Socket } from 'node:net';
 import { pause } from '../../../base/clock.ts';
@@ -14,10 +14,11 @@ import { dial, type Login } from '../process/login.ts';
  */
 const REPORT = /^\+[\d.]+ \[(\d+) .*?\] "(\w*)/;
 /**
- * The command name lies within this many bytes from the start of a line, because the path of a Unix socket is short.
+ * The command name lies within this many bytes of the start of a `MONITOR` line. The only long field before the name is
+ * the client's address, and even the path of a Unix socket has a small maximum length.
  */
 const HEAD_BYTES = 256;
-/** The monitor fails if the wanted commands add up to more bytes than this between two calls of `catchUp`. */
+/** The monitor fails if it reports more than this many bytes of commands between two calls of `catchUp`. */
 const MAX_REPORTED_BYTES = 64 * 1024 * 1024;
 const BUSY_PAUSE_MILLIS = 5;
 const LINE_FEED = 0x0a;
@@ -37,7 +38,7 @@ export class CommandMonitor {
   readonly #awaited: { resolve(reply: string): void; reject(error: Error): void }[] = [];
   #failure: Error | null = null;
   /**
-   * The part of the current line that has arrived. Null if the line reports an unwanted command and is being skipped.
+   * The part of the current line that has arrived. Null while skipping a line whose command is not in `#names`.
    */
   #line: string | null = '';
   #reportedBytes = 0;
@@ -49,12 +50,13 @@ export class CommandMonitor {
     this.#socket = dial(login);
     this.#socket.on('data', (bytes: Buffer) => this.#receive(bytes));
     this.#socket.on('error', () => {}); // the 'close' event follows
-    this.#socket.on('close', () => this.#fail('the MONITOR connection to Redis has ended'));
+    this.#socket.on('close', () => this.#fail('the MONITOR connection to Redis was closed'));
     this.started = this.#start();
   }
 
   /**
-   * Resolves when all commands that the server has executed so far were reported. Rejects if some may have been missed.
+   * Resolves when all commands that the server has executed so far have been reported. Rejects if the monitor has
+   * failed, because commands may then have been missed.
    */
   async catchUp(): Promise<void> {
     await this.#reply(PING); // any reply, even an error, arrives after the earlier `MONITOR` lines
@@ -92,12 +94,12 @@ export class CommandMonitor {
   }
 
   /**
-   * Appends newly received text to the current line. Returns null if the line is long and reports an unwanted command,
-   * so that large values are not buffered.
+   * Appends newly received text to the current line. Returns null if the line is long and its command is not in
+   * `#names`, so that the large arguments of such commands are not buffered.
    */
   #extended(before: string, more: string): string | null {
     const line = before + more;
-    if (this.#reportedBytes + line.length > MAX_REPORTED_BYTES) this.#fail('too many commands came at once');
+    if (this.#reportedBytes + line.length > MAX_REPORTED_BYTES) this.#fail('too many commands arrived at once');
     const name = before.length < HEAD_BYTES && line.length >= HEAD_BYTES ? REPORT.exec(line)?.[2] : undefined;
     return name === undefined || this.#names.includes(name.toLowerCase()) ? line : null;
   }
@@ -112,7 +114,7 @@ export class CommandMonitor {
   }
 
   #fail(why: string): Error {
-    this.#failure ??= new Error(`the worker cannot follow the commands of scripts: ${why}`);
+    this.#failure ??= new Error(`the worker cannot monitor the commands that scripts call: ${why}`);
     for (const { reject } of this.#awaited.splice(0)) reject(this.#failure);
     this.close();
     return this.#failure;

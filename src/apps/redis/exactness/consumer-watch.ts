@@ -1,53 +1,60 @@
 /**
- * Replicates two changes to Redis streams that Redis leaves out of its replication stream: the creation of a consumer
- * by a command that returns no entries, and the higher delivery count of an entry that is delivered again.
+ * Makes Redis replicate two changes to stream keys that it normally leaves out of its replication stream:
+ * - A command such as XREADGROUP creates a consumer, but returns no entries.
+ * - An entry is delivered again, which raises its delivery count.
  *
- * The leader scans the raw bytes of client requests for commands that can cause these changes. Each match is a "guess"
- * at a stream, group and consumer. For each guess, a script looks at what the leader's server really holds, and
- * rewrites it with commands that Redis does replicate. A wrong guess, such as a value that resembles a request, changes
- * no data.
+ * The leader scans the raw bytes of client requests for commands that can cause these changes. Each match yields a
+ * "guess": a stream, group and consumer that may have changed. To "repair" a guess, a script reads the consumer's state
+ * from the leader's Redis server, and writes it again with commands that Redis does replicate. A guess can be wrong,
+ * for example if a client stores a value that looks like a request. Repairing a wrong guess changes no data.
  *
- * Commands in scripts and inline requests cannot be found this way. command-monitor.ts reports them instead.
+ * The scan cannot parse commands in scripts, or in Redis's plain-text inline format. command-monitor.ts reports those.
  */
 import { command } from '../../resp/encode.ts';
 import { type Effect, keyword } from './effect-scan.ts';
 
-/** The commands that can create a consumer. */
+/** The "consuming commands", which are those that can create a consumer. */
 export const CONSUMING = ['xreadgroup', 'xautoclaim', 'xclaim'];
 /** Matches the name of a consuming command anywhere, for example in a script or among a script's arguments. */
 export const MENTION = new RegExp(String.raw`\b(?:${CONSUMING.join('|')})\b`, 'i');
-/** Matches the start of a relevant request, and captures its word count and name. Also matches a bare MENTION. */
+/**
+ * Matches the start of a request for a consuming command, SELECT or FUNCTION, and captures the request's word count and
+ * command name. Also matches a MENTION anywhere else, and then captures nothing.
+ */
 const REQUEST = new RegExp(
   String.raw`\*(\d{1,3})\r\n\$\d\d?\r\n(${CONSUMING.join('|')}|select|function)(?:\r\n|\r?$)|${MENTION.source}`,
   'gi',
 );
 /**
- * Matches the rest of a `FUNCTION RESTORE` request. Its code is compressed, so it may call any command unseen. A
- * payload of 10 bytes is excluded, because it holds no library.
+ * Matches what follows the command name in a `FUNCTION RESTORE` request. The restored code is compressed, so the scan
+ * cannot see whether it calls a consuming command. A payload of 10 bytes does not match, because it contains no code.
  */
 const RESTORES_LIBRARY = /\$7\r\nrestore\r\n\$(?!10\r)\d+\r/iy;
 /**
- * This many bytes at the end of a chunk are scanned again with the next chunk, because a request may span both. A short
- * chunk that ends with a complete line is not kept, unless its last request is incomplete.
+ * This many bytes at the end of a chunk are scanned again with the next chunk, because a request may span both chunks.
+ * The overlap is skipped after a chunk that is shorter than this, ends with a newline, and cuts off no matched request.
  */
 const OVERLAP = 1024;
-/** How many calls of `repair` try a guess before it is dropped. The server may not have executed the request yet. */
+/**
+ * A guess for which `repair` finds nothing is dropped after this many tries. One try is not enough, because the server
+ * may not have executed the request yet.
+ */
 const TRIES = 8;
 const MAX_GUESSES = 10_000;
-/** These two stand in for the connection number of a guess that comes from a renamed key, or from `MONITOR`. */
+/** Placeholder connection numbers: for a guess about a renamed or copied stream, and for a guess from `MONITOR`. */
 const NO_CONNECTION = -1;
 const MONITORED = -2;
 /**
- * How many extra pending entries to examine for a repeated delivery. The consumer may since have claimed entries that
- * sort before the delivered ones.
+ * When a client has read COUNT pending entries again, the repair examines COUNT plus this many entries. Between the
+ * read and the repair, the consumer may have claimed other entries whose ids sort before those that it read.
  */
 const CLAIMED_MEANWHILE = 32;
 
 /**
- * Makes the leader's server replicate one consumer, or the delivery counts of its pending entries. ARGV holds the
- * database, key, group and consumer. For a repeated delivery it also holds the id after which the delivery began, and a
- * count. The database may be guessed wrongly, so the script searches all databases. It returns 1 if the guessed
- * database had something to replicate.
+ * A Lua script that makes the leader's server replicate one consumer, or the delivery counts of its pending entries.
+ * ARGV is the database, key, group and consumer. To replicate delivery counts, two more arguments follow: the id after
+ * which the client's read began, and the number of entries to examine. The guessed database may be wrong, so the script
+ * searches all databases. It returns 1 if it found the consumer, or a repeated delivery, in the guessed database.
  */
 const REPLICATE_CONSUMER = `#!lua flags=allow-oom
 local guessed, key, group, consumer, from, count = unpack(ARGV)
@@ -85,17 +92,18 @@ type Guess = readonly [database: string, key: string, group: string, consumer: s
 export class ConsumerWatch {
   /** The names of the replicated commands that must be passed to `see`. */
   static readonly NAMES = ['xgroup', 'rename', 'renamenx', 'copy', 'move', 'restore', 'swapdb'];
-  /** The guesses that still need a repair, by an id made of the guess and the number of its connection. */
+  /** The "open" guesses, which still need a repair. Each is keyed by the JSON of its connection number and itself. */
   readonly #open = new Map<string, { readonly guess: Guess; tries: number }>();
   /**
-   * The guesses whose consumers are known to be replicated, by the same id. Further requests for them need no repair.
+   * The "settled" guesses, whose consumers are known to be replicated, keyed like `#open`. A request that yields a
+   * settled guess needs no repair.
    */
   readonly #settled = new Map<string, Guess>();
   /** The stream keys of the guesses in `#settled`. */
   readonly #keys = new Set<string>();
   /**
-   * The guesses of the last call of `repair`. A client may have copied or renamed their streams just before the repair
-   * ran.
+   * The guesses of the last call of `repair`. `#follow` still needs them, because a client may have renamed or copied
+   * one of their streams just before the repair ran.
    */
   #asked: readonly Guess[] = [];
   #connections = 0;
@@ -110,8 +118,9 @@ export class ConsumerWatch {
   }
 
   /**
-   * Returns a function that must be given all request bytes of one connection, and that records guesses from them. The
-   * function returns true if the bytes may run consuming commands that it cannot parse, now or later, as a script does.
+   * Returns a function that scans the requests of one connection and records guesses. Pass it every chunk that the
+   * connection receives. It returns true if the chunk may cause consuming commands that the scan cannot parse, for
+   * example because the chunk loads a script that mentions such a command.
    */
   watch(): (requests: Buffer) => boolean {
     const connection = this.#connections++;
@@ -128,8 +137,8 @@ export class ConsumerWatch {
       const text = rest + requests.toString('latin1');
       const seen = rest.length;
       rest = requests.length < OVERLAP && text.endsWith('\n') ? '' : text.slice(-OVERLAP);
-      // Bound the work for one chunk. Real requests cannot declare more words than this. Values that imitate requests
-      // can, and each would make the scan read the same words again.
+      // Limit the work per chunk. Real requests never declare more words in total than this limit. But a value may
+      // contain many fake request headers, and each of them would make the scan parse the same words again.
       let wordsLeft = OVERLAP + text.length / 4;
       let isHidden = false;
       for (let match = REQUEST.exec(text); match !== null; match = REQUEST.exec(text)) {
@@ -160,7 +169,7 @@ export class ConsumerWatch {
   }
 
   /**
-   * Repeats the guesses for a renamed or copied stream under its new key, because unreplicated consumers move with it.
+   * Duplicates the guesses about a renamed or copied stream for its new key, which now has the unreplicated consumers.
    */
   #follow({ words }: Effect): void {
     if (this.isEmpty && this.#asked.length === 0) return;
@@ -170,8 +179,8 @@ export class ConsumerWatch {
   }
 
   /**
-   * Reopens the settled guesses for a stream that was replaced or has lost a consumer. A request that was skipped as
-   * settled may have created the consumer again.
+   * Reopens the settled guesses about a stream that was replaced or has lost a consumer. A later request may already
+   * have created the consumer again, and the scan has ignored that request because its guess was settled.
    */
   #reopen({ name, words }: Effect): void {
     if (name === 'xgroup' && !['create', 'delconsumer'].includes(keyword(words[0]))) return;
@@ -206,16 +215,17 @@ export class ConsumerWatch {
 
   #add(connection: number, guess: Guess): void {
     const id = JSON.stringify([connection, guess]);
-    // Store a copy of the guess, parsed from the id. The original words are slices that would keep their whole chunk
-    // alive.
+    // Store a copy of the guess, parsed from the id. The original strings are slices of the chunk's text, and would
+    // keep V8 from freeing the whole text.
     if (!this.#settled.has(id) && this.#open.size < MAX_GUESSES && id.length < 4 * OVERLAP)
       this.#open.set(id, { guess: JSON.parse(id)[1], tries: TRIES });
   }
 }
 
 /**
- * Returns whether a match of REQUEST that ends at `end` may stand for a consuming command that cannot be parsed. The
- * first `seen` characters of `text` were already checked with the previous chunk.
+ * Returns whether a match of REQUEST may hide a consuming command: a mention outside a request header, or a `FUNCTION
+ * RESTORE`. `end` is the position after the match. The first `seen` characters of `text` are the overlap, which was
+ * already checked with the previous chunk.
  */
 function hides(name: string | undefined, text: string, end: number, seen: number): boolean {
   if (name === undefined) return end > seen;
@@ -223,7 +233,7 @@ function hides(name: string | undefined, text: string, end: number, seen: number
   return name === 'function' && RESTORES_LIBRARY.test(text);
 }
 
-/** Parses `count` bulk strings from position `start` of `text`. Returns null if fewer are there. */
+/** Parses `count` bulk strings from position `start` of `text`. Returns null if there are fewer than `count`. */
 function wordsAt(text: string, start: number, count: number): readonly string[] | null {
   const header = /\$(\d{1,4})\r\n/y;
   header.lastIndex = start;

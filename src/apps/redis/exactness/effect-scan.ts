@@ -1,6 +1,6 @@
 /**
- * Finds selected commands in a Redis server's replication stream, whose commands are called effects. The whole stream
- * passes through here, so other commands are skipped by their declared lengths, without any allocation.
+ * Finds selected commands in a Redis server's replication stream. The commands in that stream are called effects. Every
+ * byte of the stream is scanned, so the other commands are skipped by their declared lengths, without any allocation.
  */
 
 const STAR = 0x2a;
@@ -19,7 +19,7 @@ export interface Effect {
 }
 
 /**
- * Returns a word in lower case, for comparison with an option or command name. Only the first 32 bytes count, since no
+ * Returns a word in lower case, for comparison with an option or command name. The word is cut to 32 bytes, since no
  * name is longer.
  */
 export const keyword = (word: Buffer | undefined): string => word?.toString('latin1', 0, 32).toLowerCase() ?? '';
@@ -41,8 +41,8 @@ export class EffectScan {
   }
 
   /**
-   * Returns the selected commands in `bytes`, which must hold whole commands. Stops at the first byte that begins no
-   * command.
+   * Returns the selected commands in `bytes`, which must hold whole commands. Stops early if a command does not begin
+   * with `*`.
    */
   find(bytes: Buffer): readonly Effect[] {
     const found: Effect[] = [];
@@ -73,7 +73,7 @@ export class EffectScan {
     return start;
   }
 
-  /** Reads a line such as `$12`. */
+  /** Reads a line such as `$12` or `*3`, and returns its number. */
   #number(): number {
     const bytes = this.#bytes;
     let position = this.#position + 1;

@@ -1,6 +1,7 @@
 /**
- * Decides which write commands one Redis server may execute. Some commands are not replicated exactly, depending on the
- * product and its version; table.ts lists them. This file looks a server up in that table.
+ * Decides which write commands clients may run on a worker's Redis server. Some commands can give different data when
+ * their effects are replayed, depending on the product (Redis or Valkey) and its version. table.ts classifies the
+ * commands, and this file selects the rows that apply to one server.
  */
 
 import { covers } from '../process/capabilities.ts';
@@ -19,8 +20,8 @@ type CommandInfo = readonly [name: string, arity: number, flags: readonly string
 const SUBCOMMANDS = 9;
 
 /**
- * Asks a server for its write commands, and returns its policy. `allowed` lists commands that the operator accepts
- * although they may be replicated inexactly. Names that the server lacks are ignored.
+ * Asks a server for its write commands, and returns the policy for that server. `allowed` lists commands that the
+ * operator accepts although they may be replicated inexactly. Names that the server does not know are ignored.
  */
 export async function policyOf(control: Control, capabilities: string, allowed: readonly string[]): Promise<Policy> {
   const writes = writesIn((await control.call('COMMAND')) as readonly CommandInfo[]);

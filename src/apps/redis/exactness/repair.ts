@@ -3,8 +3,8 @@
  *
  * The log holds that stream, whose commands are called effects. For a few Redis commands, replaying the effects does
  * not reproduce the leader's data (table.ts lists them). This class finds the affected keys (suspect-keys.ts) and
- * stream consumers (consumer-watch.ts), and runs scripts that write them again in a form that replicates exactly. The
- * commit barrier commits the effects of these scripts before it releases any reply that shows the changes.
+ * stream consumers (consumer-watch.ts), and runs scripts that write them again in a form that replicates exactly.
+ * Replies that could show the changes are held back until the effects of these scripts are committed.
  *
  * The other files of this folder: policy.ts applies the table to a server, rewriter.ts corrects effects on learners,
  * effect-scan.ts finds commands among effects, and command-monitor.ts reports what scripts call.
@@ -20,8 +20,8 @@ import type { Guard } from './table.ts';
 
 export class Repair {
   /**
-   * A separate connection. The repair scripts write, so they block while drainer.ts has paused writes. On the shared
-   * connection, the command that ends the pause would be stuck behind them.
+   * A connection that only this class uses. The repair scripts write, so they block while drainer.ts has paused writes.
+   * If they shared a connection with drainer.ts, the command that ends the pause would be stuck behind them.
    */
   readonly #control: Control;
   readonly #keys: SuspectKeys;
@@ -43,9 +43,9 @@ export class Repair {
   }
 
   /**
-   * Deals with code that was loaded before this term, which `watch` has not seen. Flushes the cached scripts, and
-   * starts the monitor if a stored function mentions a consuming command. Must resolve before the first request is
-   * served.
+   * Handles scripts and functions that were loaded before this term, and that `watch` therefore has not seen. Flushes
+   * the cached scripts, and starts the monitor if a stored function mentions a command that can create a consumer.
+   * Must resolve before the first request is served.
    */
   async start(): Promise<void> {
     // The server's configuration may have disabled these commands, so "unknown command" is not an error.
@@ -59,7 +59,7 @@ export class Repair {
 
   /** Keeps the connection open, because a server that has reached `maxclients` would not accept a new one. */
   keepAlive(): void {
-    this.#control.call('PING').catch(() => {}); // a lasting failure makes `run` reject
+    this.#control.call('PING').catch(() => {}); // if the failure persists, `run` rejects later
   }
 
   close(): void {
@@ -69,8 +69,8 @@ export class Repair {
   }
 
   /**
-   * Returns a function that must be given all requests of one connection before the server gets them. If the function
-   * returns a promise, the requests must wait for it, and must not be executed if it rejects.
+   * Returns a function that inspects the requests of one client connection. Pass it every request before forwarding the
+   * request to the server. If it returns a promise, wait before forwarding, and do not forward if the promise rejects.
    */
   watch(): (requests: Buffer) => Promise<void> | null {
     const hides = this.#consumers?.watch();
@@ -101,8 +101,8 @@ export class Repair {
   }
 
   /**
-   * Scans effects for changes that need a repair. Must be given all effects in order, each time ending with a whole
-   * command.
+   * Scans effects for changes that need a repair. The caller must pass all effects, in order. The bytes of each call
+   * must end at the end of a command.
    */
   see(effects: readonly Buffer[]): void {
     if (effects.length === 0) return;
@@ -126,8 +126,8 @@ export class Repair {
   /** Runs the repair scripts for everything found so far. Resolves when the server has executed them. */
   async run(): Promise<void> {
     const call = (bytes: Buffer): Promise<unknown> => this.#control.retry(bytes);
-    // Ignore refusals of the consumer script. Any client can trigger that script, and must not be able to make the
-    // worker abandon the server.
+    // If Redis answers the script that repairs consumers with an error, ignore it. Any client can trigger that script,
+    // and a rejection here would make the worker abandon its Redis server.
     const ask = (bytes: Buffer): Promise<unknown> =>
       call(bytes).catch((error: unknown) => (error instanceof Refusal ? null : Promise.reject(error)));
     await Promise.all([...this.#keys.take().map(call), this.#consumers?.repair(ask)]);

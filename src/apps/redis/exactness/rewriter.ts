@@ -1,14 +1,15 @@
 /**
  * Rewrites the leader's logged Redis commands ("effects") just before a worker feeds them to its own Redis server. A
- * few effects would have another result when replayed, mostly because the server evaluates them again by its own clock
- * (see GUARDED in table.ts). The log keeps the original effects.
+ * few effects would give a different result when replayed, mostly because the server evaluates them again by its own
+ * clock (see GUARDED in table.ts). The log keeps the original effects.
  */
 import { command } from '../../resp/encode.ts';
 import { type Effect, EffectScan, joined, keyword } from './effect-scan.ts';
 import type { Guard } from './table.ts';
 
 /**
- * Returns the commands to feed for an effect. `fed` is the output of the previous rule, or at first the effect itself.
+ * A rule that returns the commands to feed in place of an effect. Several rules may apply to one effect, so `fed` is
+ * the output of the previous rule. For the first rule, `fed` holds the effect itself.
  */
 type Rewrite = (effect: Effect, fed: readonly Buffer[]) => readonly Buffer[];
 
@@ -16,8 +17,8 @@ type Rewrite = (effect: Effect, fed: readonly Buffer[]) => readonly Buffer[];
 const FAR_AWAY_MILLIS = '64060588800000';
 
 /**
- * Rewrites `HPERSIST` so that it first moves the fields' expiry far ahead. The fields had not expired on the leader,
- * but may have by this server's clock, and `HPERSIST` would then skip them.
+ * Rewrites `HPERSIST` so that it first moves the fields' expiry far into the future. The fields had not expired on the
+ * leader. By this server's clock they may have expired, and `HPERSIST` would then skip them.
  */
 const persist: Rewrite = ({ words }, fed) => [
   command('HPEXPIREAT', ...words.slice(0, 1), FAR_AWAY_MILLIS, 'XX', ...words.slice(1)),
@@ -30,8 +31,8 @@ const ADD_IF_MISSING = `if #redis.call('XRANGE', KEYS[1], ARGV[1], ARGV[1]) == 0
 end`;
 
 /**
- * Rewrites an idempotent `XADD`, which this server could wrongly drop as a duplicate, by following it with
- * ADD_IF_MISSING. The original is still fed, so that the server remembers the producer's id.
+ * Follows an idempotent `XADD` (option `IDMP` or `IDMPAUTO`) with ADD_IF_MISSING, because this server could wrongly
+ * drop the entry as a duplicate. The original `XADD` is still fed, so that the server remembers the producer's id.
  */
 const addOnce: Rewrite = ({ words }, fed) => {
   const { given, end } = streamOptions(words);
@@ -39,12 +40,12 @@ const addOnce: Rewrite = ({ words }, fed) => {
   const key = words[0];
   const id = words[end];
   if (option === undefined || key === undefined || id === undefined) return fed;
-  if (keyword(id) === '*') return []; // the leader has found a duplicate, and given it no id
+  if (keyword(id) === '*') return []; // the leader dropped the entry as a duplicate, so it assigned no id
   const plain = [...words.slice(1, option[0]), ...words.slice(option[1])];
   return [...fed, command('EVAL', ADD_IF_MISSING, '1', key, id, ...plain)];
 };
 
-/** Follows a trim by `MINID` with DROP_EMPTY_NODE. */
+/** Adds a call of DROP_EMPTY_NODE after a command that trims a stream by `MINID`. */
 const trimWholeNodes: Rewrite = ({ words }, fed) =>
   streamOptions(words).given.has('minid') ? [...fed, dropEmptyNode(words[0] as Buffer)] : fed;
 
@@ -83,9 +84,11 @@ export class Rewriter {
 }
 
 /**
- * Removes an empty node from the head of a stream, by trimming up to the first entry. Redis stores a stream in nodes, a
- * trim by id can leave the first node empty, and Redis 8.8 cannot load a snapshot with such a node. This trim removes
- * no entry and is therefore not replicated, so each server must run the script itself.
+ * A script that removes an empty node from the start of a Redis stream. Redis stores a stream's entries in chunks that
+ * it calls nodes. A trim by id can leave the first node empty, and Redis 8.8 cannot load a snapshot with such a node.
+ *
+ * The script trims the stream up to its first entry. Redis does not replicate a trim that removes no entry, so each
+ * server must run the script itself.
  */
 const DROP_EMPTY_NODE = `#!lua flags=allow-oom
 if ARGV[1] then redis.call('SELECT', ARGV[1]) end
@@ -97,7 +100,7 @@ redis.call('XTRIM', KEYS[1], 'MINID', first and first[1] or '1844674407370955161
 export const dropEmptyNode = (key: Buffer, ...database: readonly string[]): Buffer =>
   command('EVAL', DROP_EMPTY_NODE, '1', key, ...database);
 
-/** The number of words of each option, including its name. `=` or `~` before a threshold adds one more. */
+/** The number of words in each option of `XADD` and `XTRIM`, including its name but not an optional `=` or `~`. */
 const WIDTHS: ReadonlyMap<string, number> = new Map(
   Object.entries({
     nomkstream: 1,

@@ -1,7 +1,9 @@
 /**
- * Tracks "suspect" keys on the leader: keys that may end up different on other servers when these replay the leader's
- * replication stream, for example the result of `SORT … BY … STORE`. repair.ts passes the relevant commands of that
- * stream (its "effects") to `see`, and then runs the commands from `take`, which replicate each suspect's whole value.
+ * Tracks "suspect" keys on the leader. A key is suspect if it may get a different value on other servers when they
+ * replay the leader's replication stream. An example is the result of `SORT … BY … STORE`.
+ *
+ * repair.ts passes the relevant commands of that stream (its "effects") to `see`. It then runs the commands that `take`
+ * returns, which make Redis replicate the whole value of each suspect.
  */
 import { command } from '../../resp/encode.ts';
 import { type Effect, keyword } from './effect-scan.ts';
@@ -9,8 +11,8 @@ import { dropEmptyNode, streamOptions } from './rewriter.ts';
 import type { Guard } from './table.ts';
 
 /**
- * Overwrites a key with its own value, or deletes it again if it is absent, so that Redis replicates that. ARGV[1] is
- * the database.
+ * A script that makes Redis replicate the current state of a key. It overwrites the key with its own value. If the key
+ * is absent, it creates and deletes the key instead. ARGV[1] is the database.
  */
 const REPLICATE_KEY = `#!lua flags=allow-oom
 redis.call('SELECT', ARGV[1])
@@ -30,7 +32,10 @@ interface Suspect {
   readonly database: string;
   /** The key's name, as a Latin-1 string. */
   readonly key: string;
-  /** False if the contents are the same everywhere, and the key is only a stream that may need `dropEmptyNode`. */
+  /**
+   * False if the key's contents are the same on all servers. The key is then suspect only because it is a Redis stream
+   * in which a trim may have left an empty node (see `dropEmptyNode`).
+   */
   readonly mayDiffer: boolean;
 }
 
@@ -41,8 +46,8 @@ export class SuspectKeys {
   #database = '0';
   #suspects = new Map<string, Suspect>();
   /**
-   * The suspects that the last `take` returned. A client may still copy their values to other keys before the repair
-   * runs.
+   * The suspects of the last `take`. They are still tracked, because a client may copy their values to other keys
+   * before the repair runs.
    */
   #taken = new Map<string, Suspect>();
 
@@ -79,7 +84,7 @@ export class SuspectKeys {
     });
   }
 
-  /** Forgets the suspects of the last `take`. Must be called once `see` has had the effects of their repair. */
+  /** Forgets the suspects of the last `take`. Call this once the effects of their repair have been passed to `see`. */
   repaired(): void {
     if (this.#taken.size > 0) this.#taken.clear();
   }

@@ -11,7 +11,7 @@ type Product = 'redis' | 'valkey';
 /** The workarounds with which the worker makes a command exact. repair.ts and rewriter.ts implement them. */
 export type Guard = 'field-expiry' | 'idempotent-add' | 'sort' | 'trim' | 'empty-node' | 'consumers';
 
-/** For each product, the first version to which a row applies. A row does not apply to a product that is missing. */
+/** For each product, the first version to which a row applies. If a product is not listed, the row never applies. */
 export type Since = Readonly<Partial<Record<Product, string>>>;
 
 interface Row {

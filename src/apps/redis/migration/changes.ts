@@ -1,7 +1,9 @@
 /**
  * Tracks which keys change on the source server during a live import (import-server.ts), by reading the source's
- * replication stream. The import then copies those keys again. It does not replay the commands, because their results
- * depend on the time: a key whose expiry was extended just in time on the source could already have expired in the
+ * replication stream. The import then copies those keys again.
+ *
+ * The import does not replay the commands, because their results depend on the time. For example, a command may extend
+ * a key's expiry just in time on the source. When that command is replayed, the key may already have expired in the
  * cluster.
  */
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -86,7 +88,7 @@ export class Changes {
         for (const key of keys) this.#add(database, key);
       });
       this.#asked = Promise.all([this.#asked, asked]).then(() => {});
-      this.#asked.catch(() => {}); // reported by `take`
+      this.#asked.catch(() => {}); // `take` reports the error
       return;
     }
     if (syntax === undefined || (syntax.first === 0 && syntax.flags.includes('write')))

@@ -1,6 +1,6 @@
 /**
- * A binary-safe connection from an import to the source server or to the cluster. It turns error replies into
- * ScriptoriumErrors that name the server and the command.
+ * A binary-safe Redis connection for importing data from a running Redis server. The import uses it to talk both to
+ * that source server and to the cluster. Error replies become ScriptoriumErrors that name the server and the command.
  */
 import type { Socket } from 'node:net';
 import { type ErrorCode, ScriptoriumError } from '../../../base/errors.ts';
@@ -11,7 +11,7 @@ import type { Endpoint } from './endpoint.ts';
 
 export type Words = readonly (string | Uint8Array)[];
 
-/** How long a server may stay silent before its connection fails. Redis waits equally long on a replication link. */
+/** A connection fails if its server is silent for this long. Redis uses the same timeout for its replication links. */
 export const SILENCE_MILLIS = 60_000;
 
 export class Connection extends RespConnection<unknown> {
@@ -37,8 +37,8 @@ export class Connection extends RespConnection<unknown> {
   }
 
   /**
-   * Sends all commands at once, and resolves with their replies. Rejects if the connection fails or a command is
-   * refused. A refusal does not keep the other commands from being executed.
+   * Sends all commands in one write, and resolves with their replies. Rejects if the connection fails or the server
+   * refuses a command. The server executes the other commands even if it refuses one.
    */
   async pipeline(commands: readonly Words[]): Promise<unknown[]> {
     if (commands.length === 0) return [];
@@ -80,8 +80,8 @@ const CODES: readonly (readonly [RegExp, ErrorCode])[] = [
 ];
 
 const HINTS: readonly (readonly [RegExp, string])[] = [
-  [UNREADABLE, '; the data is from a server that is newer than the engine, of another kind, or has a module'],
-  [/^ERR unknown command 'COMMAND'/, '; if that is a Sentinel port, name the Redis port'],
+  [UNREADABLE, '; the data is from a newer or different kind of server than the engine, or needs a Redis module'],
+  [/^ERR unknown command 'COMMAND'/, '; if this is a Sentinel port, give the Redis port instead'],
 ];
 
 function refusal(name: string, [verb, subject]: Words, { message }: Error): ScriptoriumError {

@@ -16,15 +16,13 @@ export type Progress = (text: string) => void;
 
 export const totalOf = (counts: Iterable<number>): number => [...counts].reduce((sum, count) => sum + count, 0);
 
-/**
- * Copies all keys and functions into an empty target. The caller must copy again whatever changes on the source
- * meanwhile.
- */
+/** Copies all keys and functions into an empty target. The caller must recopy whatever changes during the copy. */
 export async function copyAll(source: Connection, target: Target, progress: Progress): Promise<void> {
   await source.call('SELECT', '0');
   if ((await source.call('EXISTS', MARKER)) === '1')
     throw new ScriptoriumError('BAD_OPTION', `${source.name} is itself an unfinished import: it has the key ${MARKER}`);
-  // Functions go first. Even an empty dump of functions shows whether the cluster can read the source's format.
+  // Copy the functions first. Even if there are none, restoring their dump tests that the cluster can read the source's
+  // dump format.
   await copyFunctions(source, target);
   const counts = await source.keyCounts();
   const total = totalOf(counts.values());
@@ -69,8 +67,8 @@ async function copyFunctions(source: Connection, target: Target): Promise<void> 
 }
 
 /**
- * Copies `keys` to the target, and deletes there the keys that the source no longer has. The source connection must
- * have selected `database`.
+ * Copies `keys` to the target. A key that no longer exists on the source is deleted from the target. The source
+ * connection must have selected `database`.
  */
 async function copyKeys(source: Connection, target: Target, database: number, keys: readonly Buffer[]): Promise<void> {
   const sizes = await source.pipeline(keys.map((key) => ['MEMORY', 'USAGE', key]));

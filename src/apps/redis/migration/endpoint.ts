@@ -1,4 +1,7 @@
-/** Parses the URL of an import's source or target into an address and a login. Passwords never appear in messages. */
+/**
+ * An import copies the data of one Redis server (the source) to another (the target). This file parses the URL of
+ * either server into an address and a login. Passwords never appear in messages.
+ */
 import { readFileSync } from 'node:fs';
 import { connect, isIP, type Socket } from 'node:net';
 import { type ConnectionOptions, connect as connectTls, createSecureContext } from 'node:tls';
@@ -14,7 +17,10 @@ export interface Endpoint {
 
 const DEFAULT_PORT = 6379;
 const TLS_FILES = ['ca', 'cert', 'key'];
-/** The URL parameter that turns off the check of the host name. A cluster's certificates need not name a host. */
+/**
+ * The URL parameter that turns off the check of the host name in the server's certificate. It exists because the
+ * certificates of a Scriptorium cluster may have no host name.
+ */
 const ANY_HOST = 'any-host';
 
 /**
@@ -25,8 +31,8 @@ export function endpointOf(role: string, text: string, defaultPassword = ''): En
   try {
     const url = URL.canParse(text) ? new URL(text) : null;
     if (url === null || !/^rediss?:$/.test(url.protocol) || url.hostname === '')
-      throw new Error('it is not like redis://host:6379');
-    if (!/^(?:\/0?)?$/.test(url.pathname)) throw new Error('it names a database, but all of them are moved');
+      throw new Error('it must look like redis://host:6379');
+    if (!/^(?:\/0?)?$/.test(url.pathname)) throw new Error('it must not name a database, as all databases are moved');
     const user = decodeURIComponent(url.username);
     const password = decodeURIComponent(url.password) || defaultPassword;
     const host = url.hostname.replace(/^\[|\]$/g, '');
@@ -46,11 +52,11 @@ function tlsOptionsOf({ protocol, searchParams }: URL, host: string): Connection
   const isTls = protocol === 'rediss:';
   const files = [...searchParams].filter(([name]) => name !== ANY_HOST);
   if (isTls ? files.some(([name]) => !TLS_FILES.includes(name)) : searchParams.size > 0)
-    throw new Error(`only rediss:// has parameters, which are ${[...TLS_FILES, ANY_HOST].join(', ')}`);
+    throw new Error(`only a rediss:// URL may have parameters, and only ${[...TLS_FILES, ANY_HOST].join(', ')}`);
   if (!isTls) return null;
   const isAnyHost = searchParams.get(ANY_HOST) === 'true';
   if (isAnyHost && !searchParams.has('ca'))
-    throw new Error(`${ANY_HOST} needs ca, or every public certificate would do`);
+    throw new Error(`${ANY_HOST} requires the parameter ca; without it, any public certificate would be accepted`);
   return {
     secureContext: createSecureContext(Object.fromEntries(files.map(([name, path]) => [name, readFileSync(path)]))),
     ...(isIP(host) === 0 && { servername: host }),

@@ -14,7 +14,7 @@ import { copyAll, type Progress, totalOf } from './copy.ts';
 import type { Endpoint } from './endpoint.ts';
 import { Target } from './target.ts';
 
-/** An RDB file ends with this byte and an 8-byte checksum. Its header also has 9 bytes (EDGE_BYTES). */
+/** An RDB file ends with this byte and an 8-byte checksum. Both that ending and the header are EDGE_BYTES long. */
 const END_OF_FILE = 0xff;
 const EDGE_BYTES = 9;
 const OUTPUT_BYTES = 64 * 1024;
@@ -37,7 +37,7 @@ export interface FileImport {
 export async function importFile(options: FileImport): Promise<{ readonly keys: number }> {
   const { path } = options;
   const file = await open(path).catch((cause: Error) => {
-    const message = `cannot read the RDB file (${cause.message}); name a running server like redis://host:6379`;
+    const message = `cannot read the RDB file (${cause.message}); to import from a running server, give a URL like redis://host:6379`;
     throw new ScriptoriumError('BAD_OPTION', message, { cause });
   });
   const cluster = new Connection(options.cluster);
@@ -58,9 +58,12 @@ async function checkEdges(file: FileHandle, path: string): Promise<void> {
   const status = await file.stat();
   const edge = async (position: number) => (await file.read(Buffer.alloc(EDGE_BYTES), 0, EDGE_BYTES, position)).buffer;
   if (!status.isFile() || !/^(?:REDIS\d{4}|VALKEY\d{3})$/.test((await edge(0)).toString('latin1')))
-    throw new ScriptoriumError('BAD_OPTION', `${path} is no RDB file; \`redis export\` makes one of a backup`);
+    throw new ScriptoriumError(
+      'BAD_OPTION',
+      `${path} is not an RDB file; to convert a backup into one, run \`scriptorium redis export\``,
+    );
   if ((await edge(status.size - EDGE_BYTES))[0] !== END_OF_FILE)
-    throw new ScriptoriumError('CORRUPT', `${path} is cut short, or something follows its end`);
+    throw new ScriptoriumError('CORRUPT', `${path} is cut short, or has extra data after the end of the RDB`);
 }
 
 async function copyThroughServer(file: FileHandle, target: Target, options: FileImport): Promise<{ keys: number }> {
@@ -129,6 +132,6 @@ function notLoaded({ path, server }: FileImport, printed: string): ScriptoriumEr
   const said = `${server} says: ${complaints.slice(0, 2).join('; ').slice(0, 400) || 'nothing'}`;
   if (!/RDB format version|Wrong signature|module|databases/i.test(said))
     return new ScriptoriumError('CORRUPT', `${path} is damaged, or too large for this machine (${said})`);
-  const remedy = 'name a server and settings that can load it with --engine and --engine-config';
+  const remedy = 'use --engine and --engine-config to choose a server and settings that can load it';
   return new ScriptoriumError('UNSUPPORTED_FORMAT', `${path} cannot be loaded (${said}); ${remedy}`);
 }

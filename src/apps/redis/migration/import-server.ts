@@ -3,11 +3,11 @@
  *
  * The import copies all keys, and then works in rounds, each of which copies the keys that have changed since the last
  * round. At the "cut-over", it pauses the source's writes, runs a last round, and "fences" the source: it configures
- * the source to refuse all writes. Only then is the cluster marked as complete, so the source acknowledges no write
- * that the cluster lacks.
+ * the source to refuse all writes. Only then is the import marked as complete, so the cluster has every write that the
+ * source has acknowledged.
  *
- * changes.ts tracks the changed keys, copy.ts copies them, and target.ts guards the cluster. import-file.ts imports an
- * RDB file instead.
+ * changes.ts tracks the changed keys, copy.ts copies them, and target.ts checks that no other client writes to the
+ * cluster. import-file.ts imports an RDB file instead of a running server.
  */
 
 import type { Socket } from 'node:net';
@@ -23,8 +23,8 @@ import type { Endpoint } from './endpoint.ts';
 import { Target } from './target.ts';
 
 /**
- * The pause between rounds until the cut-over is requested. A key that changes many times within it is copied only
- * once.
+ * The delay between rounds while the import waits for the request to cut over. A key that changes many times during
+ * the delay is copied only once.
  */
 const REST_MILLIS = 500;
 /** The cut-over fails after this many rounds that were no faster than the fastest round before them. */
@@ -32,8 +32,8 @@ const MAX_FUTILE_ROUNDS = 20;
 /** The last round may take this share of the allowed write pause. The rest is reserved for fencing the source. */
 const DRAIN_SHARE = 0.8;
 /**
- * The settings that fence the source. No server has this many replicas, so the source answers writes with `NOREPLICAS`.
- * Unlike `REPLICAOF`, these settings trigger no Sentinel failover.
+ * The settings that fence the source. They require a million replicas, so the source answers every write with
+ * `NOREPLICAS`. Making the source read-only with `REPLICAOF` would trigger a Sentinel failover; these settings do not.
  */
 const FENCE = { 'min-replicas-to-write': '1000000', 'min-replicas-max-lag': '10' };
 
@@ -45,7 +45,7 @@ export interface ServerImport {
    * cut-over is tried again.
    */
   readonly maxPauseMillis: number;
-  /** Called when the first copy is complete. Resolves when the cut-over is wanted. */
+  /** Called when the first copy is complete. The cut-over begins once the returned promise resolves. */
   cutOverWanted(): Promise<void>;
   readonly progress: Progress;
   /** Cancels the import, which then rejects with the signal's reason. It has no effect once fencing has begun. */
@@ -76,7 +76,7 @@ class Migration {
   readonly #options: ServerImport;
   readonly #link: ReplicaLink;
   #isFencing = false;
-  /** How often the source had executed `VADD` before the last round. */
+  /** The source's count of `VADD` calls, as read at the start of the previous round. */
   #vectorWrites: string | undefined;
 
   constructor(source: Connection, options: ServerImport) {
@@ -102,7 +102,7 @@ class Migration {
         await this.#fence(round, undo);
         await target.finish();
         const pauseMillis = Math.ceil(systemClock.now() - pausedAt);
-        await source.call('CLIENT', 'UNPAUSE').catch(() => {}); // the pause also ends by itself
+        await source.call('CLIENT', 'UNPAUSE').catch(() => {}); // on failure, the pause still expires
         return { keys, pauseMillis, undo };
       });
     } finally {
@@ -128,7 +128,8 @@ class Migration {
       await copyAll(source, target, this.#options.progress);
     } else {
       await copyChanged(source, target, changed);
-      // Redis 8.8 leaves a `VADD` out of its stream if the element exists, so any vector set may have changed.
+      // Redis 8.8 does not replicate a `VADD` of an existing element, so the stream may miss a change. If any `VADD`
+      // has run since the previous round, copy all vector sets.
       if (vectorWrites !== this.#vectorWrites) await copyType(source, target, 'vectorset');
     }
     this.#vectorWrites = vectorWrites;
@@ -168,8 +169,8 @@ class Migration {
       await this.#source.call('CLIENT', 'UNPAUSE');
       await pause(maxPauseMillis); // let clients write, or consecutive pauses would act as one long pause
     }
-    const why = `the changes of ${this.#source.name} take ${fastest} ms or more to copy`;
-    throw new ScriptoriumError('OVERLOADED', `${why}; allow a longer pause, or import when it has fewer writes`);
+    const why = `each round of copying the changes of ${this.#source.name} takes at least ${fastest} ms`;
+    throw new ScriptoriumError('OVERLOADED', `${why}; allow a longer pause, or import when there are fewer writes`);
   }
 
   async #fence(round: () => Promise<number>, undo: string): Promise<void> {
@@ -179,9 +180,9 @@ class Migration {
       await this.#source.call('CONFIG', 'SET', ...Object.entries(FENCE).flat());
       await round(); // finds no changes, unless the pause ended before the fence was in place
     } catch (cause) {
-      const state = 'the cluster may lack the last writes, and the source may refuse new ones';
+      const state = 'the cluster may be missing the last writes, and the source may refuse new writes';
       const remedy = `run \`${undo}\` on the source, and import again`;
-      const message = `the cut-over broke off (${(cause as Error).message}): ${state}; ${remedy}`;
+      const message = `the cut-over was interrupted (${(cause as Error).message}): ${state}; ${remedy}`;
       throw new ScriptoriumError('CONNECTION_LOST', message, { cause });
     }
   }
@@ -190,18 +191,18 @@ class Migration {
 async function offsetOf(source: Connection): Promise<number> {
   const [role, offset] = (await source.call('ROLE')) as [Buffer, string];
   if (String(role) === 'master') return Number(offset);
-  throw new ScriptoriumError('BAD_OPTION', `${source.name} is no primary; name the server that takes the writes`);
+  throw new ScriptoriumError('BAD_OPTION', `${source.name} is not a primary; specify the server that accepts writes`);
 }
 
 /**
- * Checks that the source can be imported, and tries the cut-over's commands harmlessly, so that a problem shows before
- * the copy. Returns the command that undoes the fence.
+ * Checks that the source can be imported. Also runs the cut-over's commands with arguments that change nothing, so that
+ * a disabled or forbidden command is found before the copy begins. Returns the command that undoes the fence.
  */
 async function checkSource(source: Connection): Promise<string> {
   const server = await source.info('server');
   const refuse = (why: string): ScriptoriumError => new ScriptoriumError('BAD_OPTION', `${source.name} ${why}`);
   if ((server.get('redis_mode') ?? server.get('server_mode')) === 'cluster')
-    throw refuse('is in cluster mode, and has only a part of the keys; that cannot be imported');
+    throw refuse('is in cluster mode, so it has only some of the keys and cannot be imported');
   if (Number.parseInt(server.get('redis_version') ?? '', 10) < 7)
     throw refuse('is older than Redis 7.0; upgrade it, or import its RDB file');
   await offsetOf(source);
@@ -215,8 +216,8 @@ const KEEP_ALIVE = command('REPLCONF', 'ACK', '0');
 const KEEP_ALIVE_MILLIS = 250;
 
 /**
- * Connects to the source as a replica, and receives its replication stream without the initial copy of the data. It
- * always acknowledges offset 0, so `WAIT` on the source never counts it as a replica that has a write.
+ * Connects to the source as a replica, and receives its replication stream without the initial copy of the data. This
+ * link always acknowledges offset 0, so that a client's `WAIT` on the source never counts it as a copy of a write.
  */
 class ReplicaLink {
   readonly #endpoint: Endpoint;
@@ -257,8 +258,8 @@ class ReplicaLink {
   }
 
   /**
-   * Resolves when all commands up to `offset` were passed to `executed`. Rejects if the link is closed, even if the
-   * offset was reached.
+   * Resolves when all commands up to `offset` have been passed to the callback of `open`. Rejects if the link is
+   * closed, even if the offset was reached.
    */
   async reach(offset: number): Promise<void> {
     const late = (): Error => this.close(new Error('its replication stream has stalled'));
@@ -272,7 +273,7 @@ class ReplicaLink {
     if (this.#failure !== null) throw this.#failure;
   }
 
-  /** Closes the link. Returns the reason that the first call gave. */
+  /** Closes the link. Returns the error for the `reason` of the first call to `close`; later reasons are ignored. */
   close(reason: Error = new Error('the replication link was closed')): Error {
     this.#failure ??= isScriptoriumError(reason) ? reason : unreachable(this.#endpoint.name, reason.message);
     this.#socket.destroy();
@@ -297,8 +298,8 @@ class ReplicaLink {
   }
 
   /**
-   * Discards the initial RDB. The source sends nothing after `mark` until the first acknowledgement, so only the last
-   * bytes need to be compared.
+   * Discards the initial RDB, which ends with `mark`. The source then sends nothing until this link's first
+   * acknowledgement, so it is enough to look for `mark` in the last bytes received.
    */
   async #skipState(mark: string): Promise<void> {
     let tail = '';

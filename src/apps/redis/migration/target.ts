@@ -1,27 +1,27 @@
 /**
- * The cluster that an import fills through its Redis port. This class checks that the cluster starts empty and that no
- * other client writes to it, and empties it again if the import fails. It does not empty a cluster to which another
- * client has written.
+ * The target of an import: the cluster into which the data of a Redis server is copied, through the cluster's Redis
+ * port. This class checks that the cluster starts empty and that no other client writes to it. If the import fails, it
+ * empties the cluster again, unless another client has written to it.
  */
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { type CommandTable, commandTableOf } from './changes.ts';
 import type { Connection, Words } from './connection.ts';
 
 /**
- * This key exists in database 0 for the whole duration of an import. It marks the data as incomplete, and keeps a
- * second import out.
+ * This key exists in database 0 for the whole duration of an import. It marks the data as incomplete, and prevents a
+ * second import from starting.
  */
 export const MARKER = 'scriptorium:unfinished-import';
 
-const HOW_TO_EMPTY = 'if nothing in it is needed, run FLUSHALL and FUNCTION FLUSH there, and import again';
+const HOW_TO_EMPTY = 'if you need none of its data, run `FLUSHALL` and `FUNCTION FLUSH` on it, and import again';
 const SET_MARKER = ['SET', MARKER, 'the data of this cluster is incomplete', 'NX'];
 
 export class Target {
   readonly #cluster: Connection;
   readonly #table: CommandTable;
   /**
-   * How many write commands the cluster's server should have executed, before and during the import. A higher count
-   * reveals another writer.
+   * The expected count of write commands on the cluster's Redis server: its count before the import, plus the import's
+   * own writes. A higher count reveals another writer.
    */
   #expectedWrites = 0;
   #evictedBefore = '';
@@ -33,8 +33,8 @@ export class Target {
 
   /**
    * Marks the cluster as being imported, and runs `work` to fill it. Rejects with NOT_EMPTY if the cluster has keys or
-   * functions. If `work` fails, the cluster is emptied again, and the error message says whether that succeeded. The
-   * exception is CONNECTION_LOST, after which the cluster is left alone because it may already be in use.
+   * functions. If `work` fails, the cluster is emptied again, and the error message says whether that succeeded. After
+   * CONNECTION_LOST, however, the cluster is not emptied, because it may already be in use.
    */
   static async fill<T>(cluster: Connection, work: (target: Target) => Promise<T>): Promise<T> {
     const target = new Target(cluster, await commandTableOf(cluster));
@@ -72,7 +72,7 @@ export class Target {
   /** Removes the marker key, which declares the data complete. */
   finish(): Promise<void> {
     return this.write(0, [['DEL', MARKER]]).catch((cause: Error) => {
-      const message = `all data is in the cluster, but the key ${MARKER} may be too; delete it (${cause.message})`;
+      const message = `all data was imported, but the key ${MARKER} may still exist; delete it (${cause.message})`;
       throw new ScriptoriumError('CONNECTION_LOST', message, { cause });
     });
   }
@@ -85,7 +85,7 @@ export class Target {
     this.#expectedWrites += 1;
     if (isEmpty && (await cluster.call(...SET_MARKER)) !== null) return;
     const isMarked = (await cluster.call('EXISTS', MARKER)) === '1';
-    const what = isMarked ? 'an import that still runs, or was cut off' : 'data';
+    const what = isMarked ? 'an import that is still running or was interrupted' : 'data';
     throw new ScriptoriumError('NOT_EMPTY', `${cluster.name} has ${what}; ${HOW_TO_EMPTY}`);
   }
 

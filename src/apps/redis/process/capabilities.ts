@@ -1,13 +1,13 @@
 /**
  * Describes and compares the capabilities of Redis servers, as text such as `redis=7.2 valkey=9.1 databases=16
- * module:search=80000`. A Redis replica silently skips a replicated command that it does not know, and would lose data
- * that way. So the log and snapshots record the capabilities of the server that wrote them, and a worker whose server
- * has fewer refuses them.
+ * module:search=80000`. A Redis replica silently skips a replicated command that it does not know, which loses data.
+ * So the log and the snapshots record the capabilities of the server that wrote them. A worker refuses such a log or
+ * snapshot if its own Redis server is less capable.
  */
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Control } from './control.ts';
 
-/** Redis versions before 7.0 can replicate a script itself, instead of the writes that it makes. */
+/** Older versions of Redis may replicate a script's call instead of its writes, so they are not supported. */
 export const MIN_CAPABILITIES = 'redis=7.0';
 
 const withoutPatch = (version: string): string => version.split('.').slice(0, 2).join('.');
@@ -41,12 +41,13 @@ export function covers(own: string, needed: string): boolean {
 }
 
 /**
- * Throws CODE_MISSING unless `own` covers `written`, the capabilities of the server that wrote `what` (the log or a
- * snapshot).
+ * Throws CODE_MISSING unless `own` includes all the capabilities in `written`. `written` describes the server that
+ * wrote the log or a snapshot, and `what` names that log or snapshot for the message.
  */
 export function checkCapabilities(own: string, written: Uint8Array, what: string): void {
   const needed = Buffer.from(written).toString('utf8', 0, 4096);
   if (covers(own, needed)) return;
   const message = `${what} was written by a server with ${needed}, and this one has ${own}`;
-  throw new ScriptoriumError('CODE_MISSING', `${message}; start this worker with such a server, or a newer one`);
+  const remedy = 'restart this worker with a Redis server that has at least the capabilities of the writer';
+  throw new ScriptoriumError('CODE_MISSING', `${message}; ${remedy}`);
 }

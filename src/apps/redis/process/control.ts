@@ -8,7 +8,7 @@ import { command } from '../../resp/encode.ts';
 import { type Reply, replyParser } from '../../resp/reply-parser.ts';
 import { dial, type Login } from './login.ts';
 
-/** The server has refused a command. The message is its reply, such as `BUSY Redis is busy running a script`. */
+/** The server has refused a command. The message is the error reply, such as `BUSY Redis is busy running a script`. */
 export class Refusal extends Error {}
 
 const BUSY_PAUSE_MILLIS = 5;

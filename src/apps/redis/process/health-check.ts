@@ -1,5 +1,5 @@
 /**
- * Polls a worker's Redis server once a second. It reports to host.ts when the server hangs, when it accepts no new
+ * Polls a worker's Redis server once a second, and notifies ../host.ts when the server hangs, when it accepts no new
  * connections, and when its count of writes changes.
  */
 
@@ -13,7 +13,7 @@ import { dial } from './login.ts';
 const POLL_MILLIS = 1000;
 
 export interface HealthCheckOptions extends AdmissionCheckOptions {
-  /** How long the server may take to answer, in its present role. */
+  /** Returns how long the server may take to answer. The limit depends on whether the worker is feeding the server. */
   timeoutMillis(): number;
   /** Called once a second, unless the previous call is still running. */
   beat(): Promise<void>;
@@ -56,9 +56,7 @@ export class HealthCheck {
     const { control, silent } = this.#options;
     const timeoutMillis = this.#options.timeoutMillis();
     const cancel = setStallAwareTimeout(systemClock, timeoutMillis, () =>
-      silent(
-        new Error(`the Redis server hangs, or has been at work without answering for more than ${timeoutMillis} ms`),
-      ),
+      silent(new Error(`the Redis server has not answered for more than ${timeoutMillis} ms; it is hung or busy`)),
     );
     const info = new Map(await control.info('persistence').finally(cancel));
     const writes = Number(info.get('rdb_changes_since_last_save') ?? 0);
@@ -76,7 +74,7 @@ const PING = command('PING');
 interface AdmissionCheckOptions {
   readonly control: Control;
   readonly log: Logger;
-  /** Whether the server is the leader's, and no client is connected through the worker. */
+  /** Returns true if this worker leads, and no client is connected to the server through the worker. */
   isUnused(): boolean;
 }
 
@@ -94,7 +92,7 @@ class AdmissionCheck {
   constructor(options: AdmissionCheckOptions) {
     this.#options = options;
     this.#maxClients = options.control.setting('maxclients');
-    this.#maxClients.catch(() => {}); // reported by the check that needs it
+    this.#maxClients.catch(() => {}); // `check` reports the error when it awaits this promise
   }
 
   /** Why the server refused a connection at the last check, or null if it accepted the connection. */
@@ -103,8 +101,8 @@ class AdmissionCheck {
   }
 
   /**
-   * Tries a new connection, and rejects if the server must be replaced. A server that is full of real clients is kept,
-   * because its replacement would be just as full.
+   * Tries a new connection, and rejects if the server must be replaced. A server that has reached `maxclients` because
+   * of real clients is kept, since they would fill its replacement too.
    */
   async check(): Promise<void> {
     const { control, log, isUnused } = this.#options;
@@ -118,7 +116,7 @@ class AdmissionCheck {
       if (Number(now) < Number(maxClients)) {
         // A client has lowered `maxclients`, and can no longer connect to undo that.
         await control.retry(command('CONFIG', 'SET', 'maxclients', maxClients));
-        log.warn({ from: now, to: maxClients }, 'a lowered `maxclients` kept clients out, and was set back');
+        log.warn({ from: now, to: maxClients }, 'reset `maxclients`, because a lowered value was locking clients out');
         return;
       }
       if (!isUnused()) return;
@@ -133,13 +131,14 @@ class AdmissionCheck {
     const answered = new Promise<string | null>((resolve) => {
       socket.once('data', (line: Buffer) => resolve(line.includes(FULL) ? FULL : null));
       socket.on('error', ({ code, message }: NodeJS.ErrnoException) => {
-        // A server at `maxclients` closes at once, so writing the login can fail before the error reply is read.
+        // A server at `maxclients` closes the connection immediately, so sending the login can fail before the server's
+        // error reply is read.
         if (code === 'EPIPE' || code === 'ECONNRESET') resolve(FULL);
-        else if (code !== 'EAGAIN') resolve(message); // EAGAIN is a full backlog, which a long command also causes
+        else if (code !== 'EAGAIN') resolve(message); // EAGAIN: a full backlog, perhaps only due to a slow command
       });
     });
-    // A server that is busy with a long command answers nobody, which is no fault. The probe therefore fails only if
-    // the server answers PINGs on the existing connection while it ignores the new connection.
+    // A server that is busy with a slow command answers on no connection, and is still healthy. So the probe fails only
+    // if the server answers PINGs on the existing connection while it ignores the new connection.
     let isDecided = false;
     const ignored = async (): Promise<string> => {
       for (let round = 0; round < 3 && !isDecided; round++) {

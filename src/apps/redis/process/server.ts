@@ -16,10 +16,10 @@ import { Control, Refusal } from './control.ts';
 import { type Login, WORKER_USER } from './login.ts';
 
 export interface Server {
-  /** The server's private working directory. It is removed when the server ends. */
+  /** The server's private working directory. It is removed when the server exits. */
   readonly directory: string;
   readonly login: Login;
-  /** Resolves with the reason when the server's process has ended. */
+  /** Resolves when the server's process has exited, with a description of how it exited. */
   readonly ended: Promise<string>;
   stop(): Promise<void>;
 }
@@ -30,10 +30,10 @@ const POLL_MILLIS = 2;
 const OUTPUT_TAIL = 400;
 
 /**
- * A watchdog shell script that cleans up even if the worker is killed. The worker writes two lines to its input: the
- * server's process group id at the start, and an empty line when the server has ended. If the input ends before the
- * second line, the worker has died, and the script kills the process group. In both cases it then removes the server's
- * directory.
+ * A watchdog shell script that cleans up even if the worker is killed. The worker writes two lines to the script's
+ * standard input: the server's process group id when the server starts, and an empty line when the server has exited.
+ * If the input ends before the second line, the worker has died, and the script kills the process group. In either
+ * case, the script then removes the server's directory.
  */
 const KEEPER = 'trap "" TERM INT HUP; read group; read ended || kill -KILL "-$group"; rm -rf "$0"';
 
@@ -51,8 +51,8 @@ export async function startServer(program: string, config: string | undefined, l
   try {
     const file = join(directory, 'redis.conf');
     await writeFile(file, configuration(directory, login, config));
-    // The server gets its own process group, so Ctrl-C reaches only the worker, which can then hand over leadership
-    // first.
+    // The server gets its own process group, so that Ctrl-C reaches only the worker. The worker can then hand over
+    // leadership before it stops the server.
     const child = spawn(program, [file], { detached: true, stdio: ['ignore', 'pipe', 'pipe'] });
     if (child.pid !== undefined) keeper.stdin.write(`${child.pid}\n`);
     await once(child, 'spawn').catch((cause: NodeJS.ErrnoException) => {
@@ -62,17 +62,17 @@ export async function startServer(program: string, config: string | undefined, l
     for (const output of [child.stdout, child.stderr]) {
       output.setEncoding('utf8').on('data', (text: string) => {
         printed = (printed + text).slice(-OUTPUT_TAIL);
-        log.debug({ text }, 'the Redis server printed');
+        log.debug({ text }, 'output of the Redis server');
       });
     }
     child.once('exit', () => {
-      killGroup(child.pid as number); // a fork that writes a copy of the state may be left
+      killGroup(child.pid as number); // Redis forks to dump its data, and that child may still be running
       keeper.stdin.end('\n');
     });
     const ended = once(child, 'close').then(([code, signal]) => {
       const words = signal === 'SIGKILL' ? '' : `: ${printed.trim().replaceAll(/\s+/g, ' ')}`;
-      const reason = `${basename(program)} ended with ${signal ?? code}${words}`;
-      if (!child.killed || signal !== 'SIGKILL') log.warn({ reason }, 'the Redis server has ended');
+      const reason = `${basename(program)} exited with ${signal ?? code}${words}`;
+      if (!child.killed || signal !== 'SIGKILL') log.warn({ reason }, 'the Redis server has exited');
       return reason;
     });
     const stop = async (): Promise<void> => {
@@ -81,14 +81,14 @@ export async function startServer(program: string, config: string | undefined, l
     };
     return { directory, login, ended, stop };
   } catch (error) {
-    keeper.stdin.end('\n\n'); // no group, and nothing to kill
+    keeper.stdin.end('\n\n'); // an empty group id and the final line, so that the watchdog kills nothing
     throw error;
   }
 }
 
 /**
- * Waits until the server answers, and returns a connection to it. Rejects with a Refusal if the server refuses the
- * login, with BAD_OPTION if it exits, and with UNREACHABLE after START_MILLIS.
+ * Waits until the server answers, and returns a connection to it. Rejects with a Refusal (an error reply from Redis) if
+ * the login is refused, with BAD_OPTION if the server exits, and with UNREACHABLE after START_MILLIS.
  */
 export async function connectWhenUp({ login, ended }: Server): Promise<Control> {
   const control = new Control(login);
@@ -115,7 +115,7 @@ export async function connectWhenUp({ login, ended }: Server): Promise<Control> 
       control.close();
       if (isRefused) throw cause;
       if (end !== undefined) throw new ScriptoriumError('BAD_OPTION', end, { cause });
-      throw new ScriptoriumError('UNREACHABLE', `the Redis server is not ready; start the worker again (${reason})`, {
+      throw new ScriptoriumError('UNREACHABLE', `the Redis server is not ready (${reason}); restart the worker`, {
         cause,
       });
     }
@@ -151,9 +151,9 @@ user ${WORKER_USER} on "#${hash}" ~* &* +@all
 
 function cannotStart(program: string, cause: NodeJS.ErrnoException): ScriptoriumError {
   const remedy =
-    'install Redis 7 or later, or Valkey: `apt install redis-server`, `dnf install valkey`, `apk add redis`; ' +
-    'or give the path of the program';
+    'install Redis 7 or later or Valkey (`apt install redis-server`, `dnf install valkey`, `apk add redis`), ' +
+    'or specify the path of the program';
   const message =
-    cause.code === 'ENOENT' ? `there is no ${program}; ${remedy}` : `cannot start ${program}: ${cause.message}`;
+    cause.code === 'ENOENT' ? `cannot find ${program}; ${remedy}` : `cannot start ${program}: ${cause.message}`;
   return new ScriptoriumError('BAD_OPTION', message, { cause });
 }

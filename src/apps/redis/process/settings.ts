@@ -1,5 +1,5 @@
 /**
- * The settings that a worker enforces on its Redis server, so that the server's data follows only the replicated log.
+ * The settings that a worker enforces on its Redis server, so that Redis's data never deviates from the replicated log.
  */
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Control } from './control.ts';
@@ -11,14 +11,15 @@ const SETTINGS: Readonly<Record<string, string>> = {
   'repl-diskless-sync': 'yes',
   'repl-diskless-sync-delay': '0',
   'repl-diskless-load': 'on-empty-db',
-  // The worker reads the leader's changes as a replica, and must not be cut off. This limit is above the worker's own
-  // limit for uncommitted bytes.
+  // The leading worker connects to its Redis server as a replica to read the changes. Redis disconnects a replica whose
+  // output buffer exceeds this limit, so the limit is higher than the worker's own limit on uncommitted bytes.
   'client-output-buffer-limit': 'replica 2gb 0 0',
   // While the log is replayed into a server, the server must neither accept other writes nor evict keys.
   'replica-read-only': 'yes',
   'replica-ignore-maxmemory': 'yes',
   'repl-timeout': '60',
-  // A malformed `RESTORE` must fail on the leader, and not on the servers that get it from the log.
+  // Validate the payload of a client's `RESTORE`. A malformed payload must fail on the leader, before it reaches the
+  // other servers through the log.
   'sanitize-dump-payload': 'clients',
 };
 
@@ -38,7 +39,7 @@ export async function checkNoPorts(control: Control): Promise<void> {
     const where = `the Redis server at ${control.login.socket}`;
     throw new ScriptoriumError(
       'BAD_OPTION',
-      `${where} listens on TCP too, where clients would get around the log; set its \`${name}\` to 0`,
+      `${where} also listens on TCP, which would let clients bypass the log; set its \`${name}\` to 0`,
     );
   }
 }

@@ -1,7 +1,7 @@
 /**
  * Sets up the ACL users of a worker's Redis servers. The users come from a file in the format of Redis' `aclfile`.
- * Without such a file, a server keeps its own users. In both cases, every user except the worker's is denied the
- * commands that would break replication.
+ * Without such a file, a server keeps its own users. In both cases, all users are denied the commands that would break
+ * replication. The only exception is the user as which the worker itself logs in.
  */
 import { readFile } from 'node:fs/promises';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -10,13 +10,13 @@ import { WORKER_USER } from './login.ts';
 
 /**
  * The commands that no user may run. They would take the server out of the worker's control, or undo these denials.
- * `MONITOR` would cause an endless loop: the worker queries the replication offset before it releases any reply, and
- * `MONITOR` would report that query in a further reply.
+ * `MONITOR` is listed because it would cause an endless loop. The worker queries the server's replication offset before
+ * it passes any reply on to a client. `MONITOR` would report that query in a new reply, which would need a new query.
  */
 const FORBIDDEN = ['replicaof', 'slaveof', 'failover', 'shutdown', 'monitor', 'acl|setuser', 'acl|deluser', 'acl|load'];
 /**
- * The rules appended to every user's rules. Selectors are cleared, because a selector is a second rule set that would
- * bypass the denials.
+ * The rules that are appended to every user's rules. They clear the user's selectors, because in Redis a selector is an
+ * additional set of permissions, which would bypass the denials.
  */
 const DENIALS = ['clearselectors', 'sanitize-payload', ...FORBIDDEN.map((name) => `-${name}`)];
 
@@ -71,7 +71,7 @@ export class Users {
         // Leave the server's reply out of the error, because it may quote a rule with a password.
         throw new ScriptoriumError(
           'BAD_OPTION',
-          `${this.#file}: the Redis server does not accept the rules of the user ${name}`,
+          `${this.#file}: the Redis server rejected the ACL rules of the user ${name}`,
         );
       });
     }
@@ -81,7 +81,7 @@ export class Users {
 
 async function readUsers(file: string): Promise<Rules> {
   const text = await readFile(file, 'utf8').catch((cause: Error) => {
-    throw new ScriptoriumError('BAD_OPTION', `cannot read the users in ${file}: ${cause.message}`, { cause });
+    throw new ScriptoriumError('BAD_OPTION', `cannot read the users file ${file}: ${cause.message}`, { cause });
   });
   const users = new Map([['default', ['reset']]]);
   for (const [position, line] of text.split('\n').entries()) {
@@ -93,7 +93,9 @@ async function readUsers(file: string): Promise<Rules> {
       name === WORKER_USER ||
       rules.some((rule) => rule.startsWith('('))
     ) {
-      const rule = `a line begins with \`user\` and a name other than ${WORKER_USER}, and has no rules in parentheses`;
+      const rule =
+        `each line must begin with \`user\` and a name other than ${WORKER_USER}, ` +
+        'and must have no rules in parentheses';
       throw new ScriptoriumError('BAD_OPTION', `${file}, line ${position + 1}: ${rule}`);
     }
     users.set(name, ['reset', ...rules]);

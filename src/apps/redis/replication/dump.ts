@@ -1,6 +1,6 @@
 /**
  * Copies the whole state of a Redis server, for a snapshot. The worker connects as a replica and requests a full sync.
- * The server forks, sends its state in its own snapshot format (RDB), and keeps serving meanwhile.
+ * The server forks, and the child sends the state in Redis's snapshot format (RDB) while the server keeps serving.
  */
 import type { Socket } from 'node:net';
 import { setStallAwareTimeout, systemClock } from '../../../base/clock.ts';
@@ -10,8 +10,8 @@ import type { Control } from '../process/control.ts';
 import { expectLine, openSyncLink } from './sync-link.ts';
 
 /**
- * A server that has not forked within this time is still writing another copy. The new copy is then abandoned, because
- * the leader holds back client replies while it waits for the fork.
+ * The time limit for the server to fork. A server that takes longer is still writing an earlier copy. The new copy is
+ * then abandoned, because the leader holds back client replies while it waits for the fork.
  */
 const BEGIN_MILLIS = 100;
 
@@ -26,14 +26,14 @@ export class Dump {
   }
 
   /**
-   * Requests a copy, and resolves when the server has forked. Rejects if the server does not fork at once, or offers a
+   * Requests a copy, and resolves when the server has forked. Rejects if the server does not fork promptly, or offers a
    * copy from before `minOffset`.
    */
   static async begin(control: Control, minOffset: number): Promise<Dump> {
     const socket = await openSyncLink(control.login, 'rdb-only', '1');
     socket.write(command('PSYNC', '?', '-1'));
     const begun = expectLine(socket, /^\+FULLRESYNC \w+ (\d+)$/);
-    begun.catch(() => {}); // reported below
+    begun.catch(() => {}); // the error is thrown below, where `begun` is awaited
     let cancel = (): void => {};
     try {
       await control.call('PING'); // forking a large server is slow, so start the timeout only after this reply
@@ -43,7 +43,7 @@ export class Dump {
       return new Dump(socket, offset);
     } catch (cause) {
       socket.destroy();
-      throw new Error(`the Redis server does not begin a copy of its state now (${(cause as Error).message})`, {
+      throw new Error(`the Redis server cannot start a copy of its state now (${(cause as Error).message})`, {
         cause,
       });
     } finally {

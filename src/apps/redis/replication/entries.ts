@@ -1,7 +1,8 @@
 /**
  * The log entries of the Redis engine. An entry is one byte from KIND, followed by a payload. Most payloads are
- * "effects": a piece of the leader's Redis replication stream. Effects that must be applied together may be too long
- * for one entry. They are then split, and are applied only if their last entry is committed in the same term.
+ * effects, that is, commands from the replication stream of the leader's Redis server. Effects that must be applied
+ * together may be too long for one entry. They are then split over several entries, and are applied only if the last of
+ * those entries is committed and has the same term as the first.
  */
 import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
 
@@ -12,21 +13,19 @@ export const KIND = {
   unfinished: 2,
   /** Effects that end with a whole command, outside a transaction. */
   effects: 3,
-  /**
-   * A state hash, as earlier versions logged it. Those hashes were valid only for seconds, so such entries are skipped.
-   */
+  /** A state hash from an earlier version. Such a hash was valid only for seconds, so these entries are skipped. */
   oldStateHash: 4,
 } as const;
 
 export const isKind = (byte = 0): boolean => byte >= KIND.capabilities && byte <= KIND.oldStateHash;
 
-/** The most payload bytes in one entry. */
+/** The maximum size of one entry's payload. */
 const HEADROOM_BYTES = MAX_ENTRY_BYTES - 1;
 
 export const capabilitiesEntry = (capabilities: string): Buffer =>
   Buffer.concat([Buffer.of(KIND.capabilities), Buffer.from(capabilities)]);
 
-/** Encodes effects as log entries, splitting them where an entry is full. Empty effects give no entry. */
+/** Encodes effects as log entries, starting a new entry whenever one is full. Returns no entries for empty effects. */
 export function replicationEntries(effects: readonly Uint8Array[]): Buffer[] {
   let left = effects.reduce((bytes, { length }) => bytes + length, 0);
   const entries: Buffer[] = [];
@@ -55,7 +54,7 @@ export class ReplicationJoiner {
   #unfinished: Uint8Array[] = [];
   #term = 0;
 
-  /** Whether no incomplete effects are waiting for their last entry. */
+  /** True unless split effects are still waiting for their last entry. */
   get isWhole(): boolean {
     return this.#unfinished.length === 0;
   }
@@ -69,7 +68,7 @@ export class ReplicationJoiner {
     this.#term = term;
   }
 
-  /** Takes an entry of the kind `unfinished` or `effects`. Returns the effects that may be executed now. */
+  /** Adds an entry of kind `unfinished` or `effects`. Returns the effects that are now complete and may be executed. */
   add(entry: Uint8Array): readonly Uint8Array[] {
     this.#unfinished.push(entry.subarray(1));
     return entry[0] === KIND.effects ? this.#unfinished.splice(0) : [];

@@ -1,7 +1,7 @@
 /**
- * Feeds a worker's Redis server: loads a snapshot into it, and replays the leader's replication stream (the "effects")
- * from the log. The worker poses as the server's master. As a replica, the server makes no changes of its own: it
- * neither expires nor evicts keys.
+ * Feeds a worker's Redis server: loads a snapshot into the server, and then sends it the commands of the leader's
+ * replication stream (the "effects") from the log. The worker poses as the server's master. As a replica, the server
+ * makes no changes of its own: it neither expires nor evicts keys.
  */
 
 import { timingSafeEqual } from 'node:crypto';
@@ -27,7 +27,7 @@ interface Waiting {
   reject(error: Error): void;
 }
 
-const ended = (): Error => new Error('the Redis server has closed the connection over which it is fed');
+const ended = (): Error => new Error('the Redis server closed its replication connection to the worker');
 
 export class Feed {
   readonly #socket: Socket;
@@ -48,8 +48,8 @@ export class Feed {
   }
 
   /**
-   * Replaces the server's data with `state`, which is in the RDB format. Rejects if reading `state` fails or the server
-   * fails.
+   * Replaces the server's data with `state`, which is in the RDB format, and returns a feed for the effects that
+   * follow. Rejects if `state` cannot be read, or if the server fails.
    */
   static async load(control: Control, state: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<Feed> {
     const server = await connectReplica(control);
@@ -64,8 +64,8 @@ export class Feed {
         );
       }
       socket.write(end);
-      // Redis looks for the end marker only in the last bytes that it has received, so nothing may follow until it
-      // confirms.
+      // Redis looks for the end marker only in the last bytes that it has received. So send nothing more until Redis
+      // confirms that it has loaded the state.
       await feed.#executed();
       return feed;
     } catch (error) {
@@ -75,8 +75,8 @@ export class Feed {
   }
 
   /**
-   * Starts feeding a former primary, which keeps its data. Resolves with null if its replication stream does not end
-   * exactly at `offset`.
+   * Starts feeding a Redis server that was the primary, without replacing its data. Resolves with null if the server's
+   * own replication stream does not end exactly at `offset`.
    */
   static async resume(control: Control, offset: number): Promise<Feed | null> {
     const server = await connectReplica(control);
@@ -94,8 +94,8 @@ export class Feed {
   }
 
   /**
-   * Sends effects, and resolves when the server has executed them. They must end with a whole command, outside a
-   * transaction.
+   * Sends effects, and resolves when the server has executed them. The bytes must not end in the middle of a command or
+   * of a transaction.
    */
   give(effects: readonly Uint8Array[]): Promise<void> {
     this.#socket.cork();
@@ -122,8 +122,8 @@ export class Feed {
 }
 
 /**
- * The most connections to the temporary port of `connectReplica`; beyond that, the oldest is closed. Only the Redis
- * server should connect, but any local process could.
+ * The maximum number of connections to the temporary port of `connectReplica`. One more closes the oldest connection.
+ * Only the Redis server should connect, but any local process could.
  */
 const MAX_CALLERS = 16;
 const TIMEOUT_MILLIS = 10_000;
@@ -161,9 +161,9 @@ async function connectReplica(control: Control): Promise<ReplicaLink> {
       });
     });
   });
-  invited.catch(() => {}); // reported below
+  invited.catch(() => {}); // avoids an unhandled rejection; `await invited` below throws the error
   try {
-    port.on('error', () => {}); // an unhandled one would end the process
+    port.on('error', () => {}); // an unhandled 'error' event would crash the process
     await once(port.listen({ host: '127.0.0.1', port: 0, exclusive: true }), 'listening');
     const { port: number } = port.address() as AddressInfo;
     await control.call('CONFIG', 'SET', 'masteruser', '', 'masterauth', secret);
@@ -177,8 +177,8 @@ async function connectReplica(control: Control): Promise<ReplicaLink> {
 }
 
 /**
- * Plays the master's part in the replication handshake. Calls `greeted` when a caller that knows `secret` sends
- * `PSYNC`.
+ * Plays the master's part in the replication handshake on `socket`. Calls `greeted` when the peer has authenticated
+ * with `secret` and sent `PSYNC`.
  */
 function greet(socket: Socket, secret: string, greeted: (server: ReplicaLink) => void): void {
   let isKnown = false;

@@ -32,7 +32,7 @@ export class ReplicationStream {
   #id: string;
   #received: number;
   #committed: number;
-  /** The offset of the server's last request for an acknowledgement. Commits are reported until they reach it. */
+  /** The offset of the server's last `GETACK`. Until the committed offset reaches it, every commit is acknowledged. */
   #asked = 0;
   #socket: Socket | null = null;
   #isClosed = false;
@@ -54,8 +54,8 @@ export class ReplicationStream {
   }
 
   /**
-   * Notes that the effects up to `offset` are durable on a quorum. Only such offsets are acknowledged, so `WAIT` and
-   * `WAITAOF` never count an uncommitted write.
+   * Records that the effects up to `offset` are durable on a quorum. Only committed offsets are acknowledged to the
+   * server, so `WAIT` and `WAITAOF` never count an uncommitted write.
    */
   committed(offset: number): void {
     const isAsked = this.#asked > this.#committed;
@@ -93,7 +93,7 @@ export class ReplicationStream {
     this.#id = (await expectLine(socket, /^\+CONTINUE (\w+)$/))[1] as string;
     if (this.#isClosed || socket.destroyed) {
       socket.destroy();
-      throw new Error('the stream of effects has ended');
+      throw new Error('the replication stream from Redis was closed');
     }
     this.#socket = socket;
     socket.on('data', (bytes: Buffer) => {

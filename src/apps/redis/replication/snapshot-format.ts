@@ -21,7 +21,10 @@ export async function* snapshotOf(
   yield* state;
 }
 
-/** Yields the RDB in a snapshot. Throws CODE_MISSING if a server with `capabilities` may not understand it. */
+/**
+ * Yields the RDB in a snapshot. `capabilities` describes the server that is to load the RDB. Throws CODE_MISSING if
+ * that server might not understand the RDB.
+ */
 export async function* stateIn(
   snapshot: AsyncIterable<Uint8Array>,
   capabilities: string,
@@ -35,8 +38,8 @@ export async function* stateIn(
 }
 
 /**
- * Yields a snapshot's first line, and then the remaining bytes in blocks. The line lies within the first block, because
- * every block of a stored snapshot but the last is full.
+ * Yields a snapshot's first line, and then the remaining bytes in blocks. The line always lies within the first block,
+ * because that block has the full size of 256 KiB unless it is the only one.
  */
 async function* partsOf(snapshot: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void> {
   let isFirst = true;
@@ -53,7 +56,7 @@ const OUTPUT_TAIL = 600;
 
 /**
  * Yields the blocks of an RDB unchanged, and then checks that Redis can load them. Throws SNAPSHOT_REFUSED after the
- * last block if it cannot. `directory` is the server's working directory, where a temporary copy is written.
+ * last block if Redis cannot. `directory` is the server's working directory, where a temporary copy is written.
  *
  * A server can write an RDB that it cannot load (Redis 8.8 does, for a stream with an empty node), and such a snapshot
  * must not replace the log. The check uses `redis-check-rdb`, which holds only one value in memory at a time.
@@ -65,7 +68,7 @@ export async function* checkedRdb(
 ): AsyncGenerator<Uint8Array, void> {
   const path = join(directory, `${randomHex(8)}.rdb`);
   const noFile = ({ message }: Error): never => {
-    throw new ScriptoriumError('SNAPSHOT_REFUSED', `the check of a snapshot needs room in TMPDIR: ${message}`);
+    throw new ScriptoriumError('SNAPSHOT_REFUSED', `checking a snapshot needs free space in TMPDIR: ${message}`);
   };
   const file = await open(path, 'wx').catch(noFile);
   try {
@@ -81,17 +84,17 @@ export async function* checkedRdb(
 }
 
 /**
- * Returns the path in /proc of the server's running executable. The configured program may be a wrapper script, or may
- * have been upgraded since the start.
+ * Returns the path in /proc of the server's running executable. The configured path is not used, because it may name a
+ * wrapper script, or a program that has been upgraded since the server started.
  */
 async function programOf(control: Control, directory: string): Promise<string> {
   const entry = `/proc/${Number(new Map(await control.info('server')).get('process_id'))}`;
   if ((await realpath(`${entry}/cwd`).catch(() => null)) === (await realpath(directory))) return `${entry}/exe`;
-  throw new ScriptoriumError('SNAPSHOT_REFUSED', `${entry} is not the Redis server; run it in the worker's namespaces`);
+  throw new ScriptoriumError('SNAPSHOT_REFUSED', `${entry} is not Redis; run Redis in the worker's Linux namespaces`);
 }
 
 async function check(program: string, path: string): Promise<void> {
-  // The Redis and Valkey executables act as the RDB checker when they are started under its name.
+  // The Redis and Valkey executables act as the RDB checker when they are started under the name `redis-check-rdb`.
   const child = spawn(program, [path], { argv0: 'redis-check-rdb', stdio: ['ignore', 'pipe', 'ignore'] });
   let printed = '';
   child.stdout.setEncoding('utf8').on('data', (text: string) => {
@@ -110,8 +113,8 @@ interface Rdb {
 }
 
 /**
- * Takes the RDB out of a snapshot of the Redis engine, byte for byte as its server wrote it.
- * Rejects with BAD_OPTION if the snapshot is that of a state machine.
+ * Extracts the RDB from a snapshot of the Redis engine, byte for byte as the Redis server wrote it. Rejects with
+ * BAD_OPTION if the snapshot comes from a state machine instead.
  */
 export async function rdbIn(backup: {
   readonly snapshot: { readonly machine: string };

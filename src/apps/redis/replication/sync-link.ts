@@ -1,7 +1,7 @@
 /**
  * Opens a connection on which the worker acts as a replica of its Redis server, for dump.ts and replication-stream.ts.
- * Such a connection carries a few reply lines and then raw bytes, so the helpers here read lines without reading past
- * them.
+ * Such a connection carries a few reply lines and then raw bytes. The helpers here therefore read exactly one line at a
+ * time, and leave the following bytes in the socket.
  */
 import type { Socket } from 'node:net';
 import { command } from '../../resp/encode.ts';
@@ -10,14 +10,14 @@ import { dial, type Login } from '../process/login.ts';
 const MAX_LINE_BYTES = 1024;
 const LINE_FEED = 10;
 /**
- * The replica capabilities that the worker announces. It omits the others that Redis knows, because they would request
- * a second connection or an RDB without a checksum.
+ * The replica capabilities that the worker announces. Redis knows further capabilities, but with those it would use a
+ * second connection, or send its snapshot (the RDB) without a checksum.
  */
 const CAPABILITIES = ['capa', 'eof', 'capa', 'psync2'];
 
 /**
- * Logs in and announces a replica of the server's own version. `options` are further arguments for `REPLCONF`. Resolves
- * with the paused socket, and rejects if the server refuses.
+ * Logs in, and tells the server that this connection is a replica with the same version as the server. `options` are
+ * further arguments for `REPLCONF`. Resolves with the paused socket, and rejects if the server refuses.
  */
 export async function openSyncLink(login: Login, ...options: readonly string[]): Promise<Socket> {
   const socket = dial(login);
@@ -30,7 +30,7 @@ export async function openSyncLink(login: Login, ...options: readonly string[]):
 
 /**
  * Returns the `REPLCONF` arguments that announce the server's own version. Without them, Valkey sends an old RDB format
- * that cannot hold all values. Redis has no such option, and gets no arguments.
+ * that cannot hold all values. Redis has no such option, so for Redis the result is empty.
  */
 async function versionOption(socket: Socket): Promise<readonly string[]> {
   socket.write(command('INFO', 'server'));

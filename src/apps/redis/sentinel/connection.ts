@@ -28,8 +28,8 @@ export class SentinelConnection {
   #version: Version = 2;
   #clientName: string | undefined;
   /**
-   * The leader's address as this client last learned it. Null if the client asked while there was no leader, and
-   * undefined if the client has learned nothing on this connection.
+   * The leader's address that this client last learned on this connection. Null if the client last asked at a time when
+   * there was no leader. Undefined if it has neither asked nor been subscribed while a leader was known.
    */
   #believed: string | null | undefined;
 
@@ -61,7 +61,8 @@ export class SentinelConnection {
         if (words[0]?.toLowerCase() === 'quit') return;
         this.#announceLeader(); // the leader may have changed between the client's query and its subscription
       }
-      // Yield to the event loop. A flood of blank lines yields no request to await, and would starve other clients.
+      // Yield to the event loop. Blank lines are not requests, so the loop above awaits nothing for them, and a flood
+      // of them would starve other clients.
       await new Promise<void>((resolve) => systemClock.soon(resolve));
     }
   }
@@ -121,7 +122,7 @@ export class SentinelConnection {
         return this.#info();
       case 'client':
         return this.#client(rest);
-      case 'auth': // accept any password, since applications may still send that of their former Sentinels
+      case 'auth': // accept any password: an application may still send the password of its former Sentinels
       case 'quit':
         return resp.OK;
       default:
@@ -130,8 +131,8 @@ export class SentinelConnection {
   }
 
   /**
-   * Answers a `SENTINEL` subcommand. Without a leader, it answers like a Sentinel that does not monitor the name,
-   * because that is the only answer on which all client libraries try the next Sentinel.
+   * Answers a `SENTINEL` subcommand. While there is no leader, it answers as if the master's name were unknown. That is
+   * the only answer that makes every client library try the next Sentinel.
    */
   async #ask([word, name]: readonly string[]): Promise<string> {
     const question = word?.toLowerCase();
@@ -150,7 +151,7 @@ export class SentinelConnection {
         return name === undefined ? resp.wrongArity(`sentinel|${question}`) : await this.#askAbout(name, question);
       default:
         return resp.error(
-          `ERR unknown subcommand '${word}'; workers elect their leader, and this port only tells of it`,
+          `ERR unknown subcommand '${word}'; this port only reports the leader, which the workers elect`,
         );
     }
   }
@@ -224,12 +225,14 @@ export class SentinelConnection {
 }
 
 /**
- * Subscribing needs no login, so these limits bound memory and matching time. A real Sentinel has about 50 channels.
+ * Anybody can subscribe without logging in, so these limits cap the memory and the pattern-matching time that one
+ * connection can use. They are ample: a real Sentinel has about 50 channels.
  */
 const MAX_SUBSCRIPTIONS = 128;
 const MAX_NAME_BYTES = 128;
 const TOO_MANY = resp.error(
-  `ERR nothing was subscribed: at most ${MAX_SUBSCRIPTIONS} channels and patterns, of ${MAX_NAME_BYTES} bytes each`,
+  `ERR nothing was subscribed: the limit is ${MAX_SUBSCRIPTIONS} channels and patterns, ` +
+    `of at most ${MAX_NAME_BYTES} bytes each`,
 );
 
 /** The channels and patterns of one connection to the Sentinel port. */

@@ -1,6 +1,7 @@
 /**
- * Discovers the Sentinel ports of the other workers, for the reply to `SENTINEL SENTINELS`. The leader's status lists
- * all running workers, and each worker's status names its own Sentinel port.
+ * Each worker can pose as a Redis Sentinel, through which Redis clients find the primary. This file discovers the
+ * Sentinel ports of the other workers, for the reply to `SENTINEL SENTINELS`. The leader's status lists all running
+ * workers, and each worker's status names its own Sentinel port.
  */
 
 import { idleClock } from '../../../base/clock.ts';
@@ -13,8 +14,8 @@ const FRESH_MILLIS = 250;
 /** The longest that `list` waits for a refresh, so that a hung worker cannot block clients. */
 const WAIT_MILLIS = 200;
 /**
- * How many unreachable Sentinels are remembered. A real Sentinel remembers all, but workers may restart at a new
- * address each time, and the list would grow forever.
+ * How many unreachable Sentinels are remembered. Redis's own Sentinel has no limit. But a worker may get a new address
+ * at each restart, so without a limit the list would grow forever.
  */
 const MAX_DOWN = 8;
 

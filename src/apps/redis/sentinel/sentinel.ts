@@ -1,7 +1,7 @@
 /**
  * Lets a worker act as a Redis Sentinel, so that Sentinel-aware clients find the leader's Redis port. Unlike a real
- * Sentinel, it decides no failover, and only reports the result of the cluster's election. This file tracks the leader,
- * other-sentinels.ts tracks the other workers' Sentinel ports, and connection.ts speaks the protocol. See
+ * Sentinel, it never initiates a failover, and only reports the result of the cluster's election. This file tracks the
+ * leader, other-sentinels.ts tracks the other workers' Sentinel ports, and connection.ts speaks the protocol. See
  * docs/decisions/0073-redis-clients.md.
  */
 
@@ -11,7 +11,7 @@ import type { RedisHost } from '../host.ts';
 import { redisIn } from '../status.ts';
 import { type AskWorker, isAddress, OtherSentinels } from './other-sentinels.ts';
 
-/** How long a client's query waits for an election to end. Clients commonly time out after half a second or more. */
+/** How long a query waits for an election to end. It is below the usual client timeouts, which start at 500 ms. */
 const WAIT_MILLIS = 250;
 const RETRY_MILLIS = 100;
 
@@ -22,19 +22,20 @@ export interface Leader {
 }
 
 export interface SentinelOptions {
-  /** The name that clients ask for. */
+  /** The master name by which Sentinel clients ask for this cluster. */
   readonly name: string;
   /** `host:port` at which others reach this worker. */
   readonly workerAddress: string;
   /** `host:port` of this worker's Redis port. */
   redisAddress(): string;
-  /** Returns the host of the worker's current Redis server, or null while there is none. */
+  /** Returns the object that controls the worker's current Redis server, or null while no server is running. */
   source(): Pick<RedisHost, 'leadingTerm' | 'otherLeader' | 'hearsLeader'> | null;
   readonly ask: AskWorker;
 }
 
 /**
- * Emits `leader` when a new term's leader is found, and `sentinel` when another Sentinel is found or reachable again.
+ * Emits `leader` when it finds the leader of a new term. Emits `sentinel` when it discovers another Sentinel, or when
+ * another Sentinel becomes reachable again.
  */
 export class Sentinel extends EventEmitter<{ leader: [Leader]; sentinel: [address: string] }> {
   readonly name: string;
@@ -47,7 +48,7 @@ export class Sentinel extends EventEmitter<{ leader: [Leader]; sentinel: [addres
 
   constructor(options: SentinelOptions) {
     super();
-    this.setMaxListeners(0); // each connection listens
+    this.setMaxListeners(0); // every client connection adds listeners
     this.name = options.name;
     this.#options = options;
     this.others = new OtherSentinels({
@@ -57,7 +58,7 @@ export class Sentinel extends EventEmitter<{ leader: [Leader]; sentinel: [addres
     });
   }
 
-  /** The leader that was found last, whether it still leads or not. */
+  /** The most recently found leader, which may no longer lead. Null until a leader is found. */
   get last(): Leader | null {
     return this.#last;
   }

@@ -8,15 +8,15 @@ export type Right = 'read' | 'write';
  */
 export type Caller = Readonly<Record<Right, readonly string[]>>;
 
-/** The rights of every caller on a port without tokens. The empty prefix matches all names. */
+/** The rights of every caller on a port that requires no access tokens. The empty prefix matches all names. */
 export const ANYBODY: Caller = { read: [''], write: [''] };
 
-/** No rights. This is the caller of a CORS preflight request, which carries no token. */
+/** No rights. Used for a CORS preflight request, which carries no access token. */
 export const NOBODY: Caller = { read: [], write: [] };
 
 /**
- * Returns whether the caller has `right` on the log `name`, which must be percent-decoded. If not, the handler answers
- * 403.
+ * Returns whether the caller has `right` on the log `name`. The name must already be percent-decoded. If the caller
+ * does not have the right, the handler answers with status 403.
  */
 export function may(caller: Caller, right: Right, name: string): boolean {
   return caller[right].some((prefix) => name.startsWith(prefix));

@@ -1,7 +1,7 @@
 /**
  * Admission control for the HTTP port. It checks the request line and headers (the "head") before any of the body is
- * buffered: their form and size, and then the bearer token. A port without tokens instead refuses requests from foreign
- * web pages.
+ * buffered: first their form and size, and then the bearer token. A port that has no tokens configured checks instead
+ * that the request does not come from a web page of another site.
  */
 import { isIP } from 'node:net';
 import { isLoopback } from '../../../net/address.ts';
@@ -34,7 +34,7 @@ export class Refusal {
 }
 
 export const busy = (why: string): Refusal =>
-  new Refusal(429, `not executed: ${why}; try again, or at another worker`, { headers: { 'retry-after': '1' } });
+  new Refusal(429, `not executed: ${why}; try again, or try another worker`, { headers: { 'retry-after': '1' } });
 
 export const tooLarge = ({ bodyBytes }: HttpLimits): Refusal =>
   new Refusal(413, `not executed: a body may have at most ${bodyBytes} bytes`);
@@ -42,7 +42,7 @@ export const tooLarge = ({ bodyBytes }: HttpLimits): Refusal =>
 const unauthorized = (text: string): Refusal =>
   new Refusal(401, `not executed: ${text}`, { headers: { 'www-authenticate': 'Bearer' } });
 
-const NO_TOKEN = unauthorized('send `Authorization: Bearer TOKEN`, or to read, the parameter `access_token`');
+const NO_TOKEN = unauthorized('send `Authorization: Bearer TOKEN`; reads may use the parameter `access_token` instead');
 const BAD_TOKEN = unauthorized('this token is not valid here');
 const BAD_TARGET = new Refusal(400, 'not executed: the target must be a percent-encoded path');
 const BAD_FRAMING = new Refusal(400, 'not executed: send one Content-Length, or Transfer-Encoding: chunked', {
@@ -51,9 +51,9 @@ const BAD_FRAMING = new Refusal(400, 'not executed: send one Content-Length, or 
 const ENCODED = new Refusal(415, 'not executed: send the body without Content-Encoding');
 const FOREIGN_HOST = new Refusal(
   421,
-  'not executed: use `localhost` or an IP address as `Host`, or give the port tokens',
+  'not executed: use `localhost` or an IP address as `Host`, or configure tokens for this port',
 );
-const FOREIGN_ORIGIN = new Refusal(403, 'not executed: pages from other machines need a port with tokens');
+const FOREIGN_ORIGIN = new Refusal(403, 'not executed: to allow pages from other hosts, configure tokens for the port');
 
 export interface Rules {
   readonly limits: HttpLimits;
@@ -113,8 +113,9 @@ function checkBrowser(head: RequestHead, rules: Rules): Refusal | null {
 
 /**
  * Returns whether a request with an unknown `Host` comes from a reverse proxy. By default, nginx sends the name of its
- * `upstream` block as `Host`. A web page cannot imitate such a request: browsers use HTTP/1.1 with keep-alive, and
- * Internet names contain a dot.
+ * `upstream` block as `Host`. A request counts as proxied if it uses HTTP/1.0, or if it has neither a dot in `Host` nor
+ * keep-alive. A web page cannot send such a request: browsers use HTTP/1.1 with keep-alive, and Internet names have a
+ * dot.
  */
 const isFromProxy = ({ isHttp10, headers }: RequestHead, host: string): boolean =>
   isHttp10 || (/^[\w-]+$/.test(host) && !/keep-alive/i.test(headers.get('connection') ?? ''));

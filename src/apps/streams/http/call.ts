@@ -25,8 +25,8 @@ export interface CallHost {
 }
 
 /**
- * Bodies up to this size are accepted even when large bodies have used up the port's buffer. The limit on connections
- * bounds their total size.
+ * Bodies up to this size are accepted even when large bodies have used up the port's buffer. Their total size is still
+ * bounded, because the number of connections is limited.
  */
 const SMALL_BODY_BYTES = 4096;
 /**
@@ -35,8 +35,8 @@ const SMALL_BODY_BYTES = 4096;
  */
 const READS = ['GET', 'HEAD', 'OPTIONS'];
 const EMPTY: Buffer = Buffer.alloc(0);
-const FULL = busy('too many bodies are on their way');
-const TOO_SLOW = new Refusal(408, 'not executed: the body came too slowly', { isFatal: true });
+const FULL = busy('this worker is buffering too many request bodies');
+const TOO_SLOW = new Refusal(408, 'not executed: the request body arrived too slowly', { isFatal: true });
 const FAILED = new Refusal(500, "outcome unknown: an internal error; see the worker's log");
 
 export class Call implements Exchange, RequestEvents {
@@ -50,7 +50,7 @@ export class Call implements Exchange, RequestEvents {
   isAborted = false;
   onAbort: (() => void) | null = null;
   onDrain: (() => void) | null = null;
-  /** The response bytes written since the client last caught up. 0 while the client keeps up. */
+  /** The response bytes written since the client last read all that was sent. 0 while the client keeps up. */
   unsentBytes = 0;
   /** For how many ticks of the port's timer (`tickMillis`) this call has been waiting for its client. */
   slowTicks = 0;
@@ -100,8 +100,8 @@ export class Call implements Exchange, RequestEvents {
   }
 
   /**
-   * Enlarges the body buffer to at least `bytes`, or refuses the request and returns false. The buffer grows with the
-   * bytes that arrive and not to the declared length, because declaring a large body costs a client nothing.
+   * Enlarges the body buffer to at least `bytes`, or refuses the request and returns false. The buffer grows only as
+   * bytes arrive. If the declared length were allocated up front, a client could use up memory without sending data.
    */
   #grow(bytes: number): boolean {
     const host = this.#host;
@@ -137,9 +137,10 @@ export class Call implements Exchange, RequestEvents {
   }
 
   /**
-   * Refuses the request. The refusal is normally sent at once, and the HTTP library discards the rest of the body. If
-   * the client has asked to close the connection after this request, a non-fatal refusal waits for the whole body
-   * instead. Closing while the client still sends would reset the connection and lose the response.
+   * Refuses the request. The refusal is normally sent immediately, and the HTTP library discards the rest of the body.
+   *
+   * But the client may have asked to close the connection after this request. Closing while the client is still sending
+   * would reset the connection and lose the response. So in that case, a non-fatal refusal waits for the whole body.
    */
   #refuse(refusal: Refusal): void {
     this.#refusal = refusal;
@@ -199,7 +200,8 @@ export class Call implements Exchange, RequestEvents {
   }
 
   /**
-   * Marks the response to a request with a token as private, so that a shared cache does not serve it to other callers.
+   * If the request has an access token, marks the response as private, so that a shared cache does not serve it to
+   * other callers.
    */
   #forCaller(headers: ResponseHeaders): ResponseHeaders {
     if (this.token === null) return headers;
@@ -224,7 +226,7 @@ export class Call implements Exchange, RequestEvents {
     else this.abort();
   }
 
-  /** Runs the handler. If the client leaves meanwhile, the body still counts as buffered until the handler is done. */
+  /** Runs the handler. Even if the client disconnects, the body counts as buffered until the handler is done. */
   async #handle(): Promise<void> {
     this.#isHandling = true;
     try {

@@ -23,7 +23,7 @@ export const FAILED_REQUEST: AlarmKind = {
 /** How long an alarm about a single request stays raised. */
 export const SHOWN_MILLIS = 60_000;
 
-const TOO_MANY_READERS = busy('too many readers wait here');
+const TOO_MANY_READERS = busy('too many readers are waiting on this server');
 
 const isLive = ({ method, query }: RequestHead): boolean => method === 'GET' && new URLSearchParams(query).has('live');
 
@@ -64,7 +64,7 @@ export class Calls implements CallHost {
     };
   }
 
-  /** Creates the call for a new request. `responder` is not used until this has returned, even for a refusal. */
+  /** Creates the call for a new request. `responder` is not used before this method returns, even for a refusal. */
   begin(head: RequestHead, admission: Admitted | Refusal, responder: Responder): Call {
     let verdict = admission;
     const waits = !(verdict instanceof Refusal) && isLive(head);
@@ -103,8 +103,8 @@ export class Calls implements CallHost {
   }
 
   /**
-   * Times out the calls that have waited `slowMillis` for their clients. While too many response bytes are unsent, it
-   * also times out calls that have stalled for a single tick. Must be called every `tickMillis`.
+   * Times out the calls that have waited `slowMillis` for their clients. While the unsent responses of all calls exceed
+   * `limits.unsentBytes`, a call with unsent bytes times out after a single tick. Must be called every `tickMillis`.
    */
   dropSlow(): void {
     const { slowMillis, tickMillis, unsentBytes } = this.limits;
@@ -139,7 +139,7 @@ export interface CallsStatus {
   readonly waitingReaders: number;
   /** Bytes in the bodies of requests that are not answered yet. */
   readonly bufferedBytes: number;
-  /** Bytes of responses that wait for their clients. */
+  /** Bytes of responses that are buffered because their clients have not read them yet. */
   readonly unsentBytes: number;
   /** Requests that were ended because their clients were too slow, since the start. */
   readonly slowClients: number;

@@ -4,7 +4,7 @@
  */
 import type { Caller } from './access.ts';
 
-/** Names are in lower case. The port adds `content-length`, `transfer-encoding`, `date` and `connection`. */
+/** Header names must be in lower case. The port adds `content-length`, `transfer-encoding`, `date` and `connection`. */
 export type ResponseHeaders = Readonly<Record<string, string>>;
 
 /**
@@ -13,8 +13,8 @@ export type ResponseHeaders = Readonly<Record<string, string>>;
  */
 export interface Exchange {
   /**
-   * How the request arrived: the scheme of the worker's own port, or `mount` if an application's HTTP server passed it
-   * on. With `mount`, the external URL is unknown, and the caller may be the general public.
+   * How the request arrived: `http` or `https` at the worker's own port, or `mount` if an application's HTTP server
+   * passed it on. With `mount`, the URL that the client used is unknown, and the client may be anyone on the internet.
    */
   readonly via: 'http' | 'https' | 'mount';
   /** The HTTP method, in upper case. */
@@ -30,8 +30,8 @@ export interface Exchange {
    */
   readonly caller: Caller;
   /**
-   * Whether `begin` must be given the body's length, except for server-sent events. In HTTP/1.0, for example, only the
-   * length lets a client notice that a body was cut off.
+   * Whether `begin` must be given the body's length. This is true for HTTP/1.0, for example, where a client needs the
+   * length to notice that a body was cut off. Server-sent events never need a length.
    */
   readonly needsLength: boolean;
   /** Whether the connection was lost before the response was complete. */
@@ -45,8 +45,8 @@ export interface Exchange {
   /** Sends a whole response. Text is sent as UTF-8. The body is left out for HEAD, 204 and 304. */
   respond(status: number, headers: ResponseHeaders, body?: Uint8Array | string): void;
   /**
-   * Begins a response whose body is written in chunks. `length` is its total size in bytes, if known. The headers may
-   * not be sent until the first chunk.
+   * Begins a response whose body is written in chunks. `length` is the body's total size in bytes, if known. The port
+   * may delay the headers until the first chunk is written.
    */
   begin(status: number, headers: ResponseHeaders, length?: number): void;
   /**

@@ -1,5 +1,5 @@
 /**
- * Hot reloading for the HTTP port's token file and certificate: holds a value that is read from files, and reads it
+ * Reloads the HTTP port's token file and certificate without a restart. `follow` reads a value from files, and reads it
  * again when the files change.
  */
 
@@ -22,7 +22,7 @@ export interface Reporting {
 
 /**
  * Calls `read` now, and again whenever a file in `paths` changes. Rejects if the first read fails. If a later read
- * fails, the old value stays in use and an alarm is raised, in which `name` describes the files.
+ * fails, the old value stays in use and an alarm is raised. `name` describes the files in the alarm's message.
  */
 export async function follow<T>(
   name: string,
@@ -32,8 +32,9 @@ export async function follow<T>(
 ): Promise<Followed<T>> {
   const seen = await timesOf(paths);
   const readAgain = async (): Promise<void> => {
-    followed.value = await alarms.attempt(UNUSABLE_FILE, `the changed ${name} of the HTTP port is not used`, read);
-    log.info({ paths }, 'the HTTP port has read its files again');
+    const message = `the HTTP port cannot use its changed ${name}`;
+    followed.value = await alarms.attempt(UNUSABLE_FILE, message, read);
+    log.info({ paths }, 'the HTTP port has reloaded its files');
     followed.onChange?.();
   };
   const followed: { -readonly [K in keyof Followed<T>]: Followed<T>[K] } = {

@@ -12,13 +12,13 @@ export const HTTP_LIMITS = {
   /** The most bytes in the bodies of all unanswered requests together, including partly received bodies. */
   bufferedBytes: 64 * MIB,
   /**
-   * The most response bytes that may wait for all clients together. Beyond this, clients that have stalled for one tick
-   * (`tickMillis`) are disconnected.
+   * The most response bytes that may wait to be sent, summed over all clients. Above this limit, clients that have
+   * stalled for `tickMillis` are disconnected.
    */
   unsentBytes: 64 * MIB,
   /** The most open connections. The port lowers this if the process has too few file descriptors. */
   connections: 16_384,
-  /** The share of the connections that long polls and event streams may hold. The rest stays free for writers. */
+  /** The share of `connections` that long polls and event streams may use. The remainder is reserved for writers. */
   waitingShare: 7 / 8,
   /** How long a client may take to send a request's headers, to send its body, or to read what was written to it. */
   slowMillis: 30_000,

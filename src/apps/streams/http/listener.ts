@@ -1,5 +1,6 @@
 /**
- * The interface between the HTTP port and an HTTP library. node-http.ts and uws-http.ts implement the library's side.
+ * The interface between a worker's HTTP port (port.ts), which handles requests, and the HTTP library that parses them.
+ * node-http.ts and uws-http.ts implement the library's side.
  */
 import type { ResponseHeaders } from './exchange.ts';
 import type { HttpLimits } from './limits.ts';
@@ -14,14 +15,14 @@ export interface RequestHead {
 }
 
 /**
- * The library's side of one request, through which the port sends the response. The port does not call it after the
- * response is complete or the connection is lost.
+ * The library's side of one request, through which the port sends the response. The port calls none of these methods
+ * after the response is complete or the connection is lost.
  */
 export interface Responder {
   /** Whether `begin` must be given the body's length. See `Exchange.needsLength` in exchange.ts. */
   readonly needsLength: boolean;
   /**
-   * Sends a whole response. `body` is null for responses that never have one, such as 204. If `isLast` is true, the
+   * Sends a whole response. `body` is null for a status that never has a body, such as 204. If `isLast` is true, the
    * connection is closed afterwards.
    */
   respond(status: number, headers: ResponseHeaders, body: Uint8Array | string | null, isLast: boolean): void;
@@ -47,7 +48,7 @@ export interface ListenerOptions {
   readonly host: string;
   readonly port: number;
   readonly limits: HttpLimits;
-  /** Called for each new request. `responder` is not used until this has returned. */
+  /** Called for each new request. The port does not use `responder` before this call has returned. */
   requested(head: RequestHead, responder: Responder): RequestEvents;
 }
 

@@ -12,7 +12,8 @@ import { headOf, MAX_PIPELINED, NodeResponder } from './node-request.ts';
 
 interface Connection {
   /**
-   * The underlying TCP socket, by which `openPort` tracks the connection. With TLS, requests arrive on another socket.
+   * The underlying TCP socket, by which `openPort` tracks the connection. With TLS, requests arrive on the TLS socket
+   * that wraps this socket.
    */
   readonly tcpSocket: Socket;
   readonly requests: Set<RequestEvents>;
@@ -23,8 +24,8 @@ const remoteOf = ({ remoteAddress = '', remotePort = 0 }: Socket): string => add
 
 /**
  * Returns a function that runs the TLS handshake on a TCP socket, and then calls `secured` with the TLS socket and the
- * TCP socket. Unlike the cluster's other ports, it requests no client certificate, because browsers would prompt their
- * users for one.
+ * TCP socket. Unlike the cluster's other ports, the HTTP port requests no client certificate, because browsers would
+ * prompt their users for one.
  */
 function withTls(certificate: Followed<SecureContextOptions>, secured: (socket: Socket, tcpSocket: Socket) => void) {
   const handshaking = new Map<string, Socket>();
@@ -86,8 +87,8 @@ export async function listenWithNode(
     hasLoginTimeout: true,
     connected: (socket) => take(socket),
   });
-  // Close idle connections here. Node's own timeouts work only in a server that listens itself, and this server is
-  // handed its sockets.
+  // Close idle connections with a timer. Node's own timeouts work only in a server that has called `listen`, and this
+  // server gets its sockets from `openPort` instead.
   const ticker = setInterval(() => {
     for (const [socket, connection] of connections)
       if (connection.requests.size === 0 && connection.idleTicks++ * limits.tickMillis >= limits.slowMillis)

@@ -9,7 +9,8 @@ import type { ResponseHeaders } from './exchange.ts';
 import { addHeader, type RequestEvents, type RequestHead, type Responder } from './listener.ts';
 
 /**
- * The most unanswered requests on one connection. The limit is needed because Node keeps reading pipelined requests.
+ * The maximum number of unanswered requests on one connection. Without a limit, Node would keep reading pipelined
+ * requests.
  */
 export const MAX_PIPELINED = 16;
 

@@ -35,7 +35,7 @@ export interface HttpPortOptions extends ProtectionOptions {
   readonly port: number;
   /**
    * `uws` selects uWebSockets.js, and every other value selects `node:http`. uWebSockets.js is never chosen
-   * automatically, because it refuses HTTP/1.0, which nginx uses by default.
+   * automatically, because it refuses HTTP/1.0, which nginx uses by default when it acts as a proxy.
    */
   readonly transport?: TransportChoice | undefined;
   readonly limits?: Partial<HttpLimits>;
@@ -48,9 +48,7 @@ export const ENDING_HTTP_CERTIFICATE: AlarmKind = {
   remedy: 'put a new certificate into the directory of --http-certificate',
 };
 
-/**
- * The alarm is raised when only this share of a certificate's validity is left. Issuers normally renew much earlier.
- */
+/** The alarm is raised when only this fraction of a certificate's lifetime is left. Issuers usually renew earlier. */
 const ENDING_SHARE = 1 / 10;
 
 export class HttpPort {
@@ -106,7 +104,7 @@ export class HttpPort {
   async #listen({ host, port, transport }: HttpPortOptions): Promise<void> {
     const { certificate } = this.#protection;
     if (certificate !== null && transport === 'uws')
-      throw new ScriptoriumError('BAD_OPTION', 'transport uws: an HTTP port with TLS is served by node:http; use auto');
+      throw new ScriptoriumError('BAD_OPTION', 'the transport uws cannot serve an HTTP port with TLS; use auto');
     const uws = transport === 'uws' ? await requireUws() : null;
     const options: ListenerOptions = {
       host,
@@ -118,7 +116,7 @@ export class HttpPort {
     this.#ticker = setInterval(() => this.#tick(), this.limits.tickMillis).unref();
   }
 
-  /** `host:port` at which it listens. */
+  /** The `host:port` on which the port listens. */
   get address(): string {
     return addressOf(this.#host, this.#listener.port);
   }
@@ -148,7 +146,7 @@ export class HttpPort {
     if (ending === undefined) return;
     if (systemClock.wallMillis() < ending.fromMillis) this.#alarms.clear(ENDING_HTTP_CERTIFICATE, this.address);
     else
-      this.#alarms.raise(ENDING_HTTP_CERTIFICATE, `the certificate of the HTTP port ends on ${ending.date}`, {
+      this.#alarms.raise(ENDING_HTTP_CERTIFICATE, `the certificate of the HTTP port expires on ${ending.date}`, {
         key: this.address,
       });
   }
@@ -159,7 +157,7 @@ export class HttpPort {
     for (const call of this.#calls) if (call.token !== null && !tokens.has(call.token)) call.abort();
   }
 
-  /** Stops listening, and answers the requests in flight for at most 5 s. The port is free when this resolves. */
+  /** Stops listening, and gives the requests in flight up to 5 s to finish. The port is free when this resolves. */
   close(): Promise<void> {
     this.#closed ??= this.#close();
     return this.#closed;
@@ -180,11 +178,11 @@ interface ProtectionOptions extends Reporting {
   readonly host: string;
   /** The security settings of the worker. */
   readonly security: Security;
-  /** Path of the token file. Default: everybody may do everything. */
+  /** Path of the token file. Without it, every client has full access. */
   readonly tokens?: string | undefined;
   /**
-   * Directory with `tls.key` and `tls.crt`. By default a loopback address has no TLS, and any other uses the worker's
-   * certificate.
+   * Directory with `tls.key` and `tls.crt`. Without it, a port on a loopback address has no TLS, and a port on any
+   * other address uses the worker's certificate.
    */
   readonly certificate?: string | undefined;
 }
@@ -206,14 +204,14 @@ const refuse = (message: string): ScriptoriumError => new ScriptoriumError('BAD_
 
 /** Throws BAD_OPTION if the options would leave the port without the tokens or the TLS that it needs. */
 function check({ host, security: { credentials, insecure }, tokens, certificate }: ProtectionOptions): void {
-  const remedy = 'make one with `scriptorium token add`, and give its file as `tokens` (--http-tokens)';
+  const remedy = 'create a token with `scriptorium token add`, and pass the token file as `tokens` (--http-tokens)';
   if (tokens === undefined && credentials !== null)
-    throw refuse(`the other ports of this worker ask for certificates, so the HTTP port needs tokens: ${remedy}`);
+    throw refuse(`the other ports of this worker require certificates, so the HTTP port must have tokens: ${remedy}`);
   if (isLoopback(host) || insecure) return;
-  if (tokens === undefined) throw refuse(`the HTTP port listens on ${host} only with tokens: ${remedy}`);
+  if (tokens === undefined) throw refuse(`the HTTP port must have tokens to listen on ${host}: ${remedy}`);
   if (credentials === null && certificate === undefined)
     throw refuse(
-      `the HTTP port listens on ${host} only with TLS: give the worker certificates (--tls), ` +
+      `the HTTP port must have TLS to listen on ${host}: give the worker certificates (--tls), ` +
         'or give a directory with tls.key and tls.crt as `certificate` (--http-certificate)',
     );
 }
@@ -276,8 +274,8 @@ export interface HttpStatus extends CallsStatus {
   readonly hasTls: boolean;
   readonly hasTokens: boolean;
   /**
-   * Why a changed token file or certificate could not be loaded, so that the previous one is still in use. Null if all
-   * is well.
+   * Why a changed token file or certificate could not be loaded. The previous version then stays in use. Null if no
+   * reload has failed.
    */
   readonly problem: string | null;
   readonly connections: number;

@@ -17,7 +17,7 @@ export interface TokenEntry extends Caller {
   readonly sha256: string;
 }
 
-/** A token is 256 random bits, so no slow hash is needed to keep it from being guessed. */
+/** Hashes a token. A token has 256 random bits and cannot be guessed, so it needs no slow hash, unlike a password. */
 const hashOf = (token: string): Buffer => createHash('sha256').update(token).digest();
 
 export function newToken(name: string, { read, write }: Caller): { token: string; entry: TokenEntry } {
@@ -37,8 +37,9 @@ function entryOf(value: unknown, position: number): TokenEntry {
   if (typeof name !== 'string') throw new Error(`token ${position + 1} has no name`);
   if (unknown !== undefined) throw new Error(`token ${name} has the unknown field ${unknown}`);
   if (typeof sha256 !== 'string' || !/^[\da-f]{64}$/.test(sha256))
-    throw new Error(`sha256 of token ${name} is not 64 hex digits`);
-  if (!isPrefixes(read) || !isPrefixes(write)) throw new Error(`read and write of token ${name} must list prefixes`);
+    throw new Error(`\`sha256\` of token ${name} must be 64 hex digits`);
+  if (!isPrefixes(read) || !isPrefixes(write))
+    throw new Error(`\`read\` and \`write\` of token ${name} must be lists of prefixes`);
   return { name, sha256, read, write };
 }
 
@@ -46,21 +47,22 @@ function entryOf(value: unknown, position: number): TokenEntry {
 export async function readTokenFile(path: string): Promise<readonly TokenEntry[]> {
   try {
     const { version, tokens } = Object(JSON.parse(await readFile(path, 'utf8'))) as Record<string, unknown>;
-    if (version !== VERSION || !Array.isArray(tokens)) throw new Error(`it is no token file of version ${VERSION}`);
+    if (version !== VERSION || !Array.isArray(tokens)) throw new Error(`it is not a token file of version ${VERSION}`);
     const entries = tokens.map(entryOf);
     for (const field of ['name', 'sha256'] as const)
       if (new Set(entries.map((item) => item[field])).size < entries.length)
         throw new Error(`two tokens have the same ${field}`);
     return entries;
   } catch (cause) {
-    const message = `cannot use ${path}: ${(cause as Error).message}; \`scriptorium token add\` makes such a file`;
+    const message = `cannot use ${path}: ${(cause as Error).message}; write the file with \`scriptorium token add\``;
     throw new ScriptoriumError('BAD_OPTION', message, { cause });
   }
 }
 
 /**
- * How many leading bytes of a hash form the lookup key. The timing of that lookup reveals nothing about a token, and
- * the full hash is then compared in constant time.
+ * How many leading bytes of a token's hash form the key of the lookup map. The map lookup does not take constant time,
+ * but its timing depends only on the hash, and so reveals nothing about a token. The full hash is then compared in
+ * constant time.
  */
 const KEY_BYTES = 4;
 

@@ -18,24 +18,24 @@ import {
 } from './listener.ts';
 
 /**
- * Only bodies up to this size are handed to the library whole. It silently copies whatever a client does not read at
- * once, which would escape the port's memory limits. Longer bodies are kept here and sent as the socket drains.
+ * Only bodies up to this size are passed to the library in one call. The library buffers whatever the socket does not
+ * take immediately, and that buffer is outside the port's memory limits. Longer bodies are sent as the socket drains.
  */
 const COPIED_BYTES = 16 * 1024;
-/** Closing the app resets its connections, so clients get this long to read their last answers. */
+/** Closing the library's server resets its connections, so clients first get this long to read their last answers. */
 const LINGER_MILLIS = 100;
 
 const STATUS_LINES = new Map(Object.entries(STATUS_CODES).map(([code, text]) => [Number(code), `${code} ${text}`]));
 
 class UwsResponder implements Responder {
   /**
-   * Always true. Without a length, the only way to learn that a chunk was sent is to write an extra empty line (see
-   * `begin`), and only server-sent events tolerate that.
+   * Whether `begin` must be given the body's length. Always true: for a body of unknown length, the only way to learn
+   * that a chunk was sent is to write an extra empty line (see `begin`), and only server-sent events tolerate that.
    */
   readonly needsLength = true;
   events!: RequestEvents;
   /**
-   * Null once the response is complete or the connection is lost, because the library throws if it is used after that.
+   * Null once the response is complete or the connection is lost. The library throws if a response is used after that.
    */
   #response: HttpResponse | null;
   /**
@@ -105,9 +105,9 @@ class UwsResponder implements Responder {
       this.#expect(length);
       return;
     }
-    // The library calls this whenever the socket becomes writable, even if data is still queued, and it flushes its
-    // queue only on a write. So write an empty line, which is harmless between server-sent events. The write flushes
-    // the queue, and its result says whether the queue is now empty.
+    // The library calls `onWritable` whenever the socket becomes writable, even if the library still has data queued.
+    // It flushes that queue only on a write. So write an empty line, which is harmless between server-sent events. The
+    // write flushes the queue, and its result says whether the queue is now empty.
     this.#response?.onWritable(() => {
       const isDrained = this.write('\n');
       if (isDrained) queueMicrotask(() => this.events.drained());

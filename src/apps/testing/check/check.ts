@@ -1,11 +1,11 @@
 /**
  * `checkMachine`: property-based testing of a state machine's determinism. This is the main file of the folder.
  *
- * The check looks for a sequence of steps after which two workers would differ. sequence.ts draws random steps, with
- * inputs from the user or from the machine's schemas (from-schema.ts). A separate thread (checker-thread.ts, thread.ts)
- * runs each sequence on several instances of the machine (instance.ts), and compares them (compare.ts). A failing
- * sequence is shrunk before it is reported. The check also fails if the inputs never reached the machine's handlers,
- * because passing would then mean nothing.
+ * The check looks for a sequence of steps, such as commands and restarts, after which two workers would differ.
+ * sequence.ts draws random steps, with inputs from the user or from the machine's schemas (from-schema.ts). A separate
+ * thread (checker-thread.ts, thread.ts) runs each sequence on several instances of the machine (instance.ts), and
+ * compares the instances (compare.ts). A failing sequence is shortened as far as possible before it is reported. The
+ * check also fails if the inputs never reached the machine's handlers, because passing would then mean nothing.
  */
 
 import { ANYTHING, integer, optionsCheck } from '../../../base/options.ts';
@@ -27,7 +27,7 @@ export type InputsOf<Of extends Machine, Section extends 'commands' | 'queries'>
 /** Options of `checkMachine`. */
 export interface CheckOptions<Of extends Machine = Machine> {
   /**
-   * Inputs of commands. A few distinct values are best, so that commands often touch the same keys.
+   * Inputs of commands. Use only a few distinct values, so that commands often touch the same keys.
    * @defaultValue drawn from each schema, if its library offers Standard JSON Schema
    */
   readonly commands?: InputsOf<Of, 'commands'>;
@@ -81,9 +81,9 @@ export interface CheckReport {
 const HEADLINES: Readonly<Record<CheckFailure, string>> = {
   nondeterministic: 'the state machine is not deterministic',
   'module-state':
-    'the state machine is not deterministic: it keeps something outside its state, as in a variable of its module',
-  'query-changes-state': 'the state machine is not deterministic: a query changes it',
-  snapshot: 'the state machine does not survive its snapshot',
+    'the state machine is not deterministic: it keeps data outside its state, such as in a variable of its module',
+  'query-changes-state': 'the state machine is not deterministic: a query changes the state',
+  snapshot: 'the state machine is not restored correctly from its snapshot',
   'failed-timer': 'a timer of the state machine throws',
   untested: 'the state machine was not tested',
 };
@@ -121,7 +121,7 @@ const checkOptions = optionsCheck<CheckOptions>({
 /**
  * Runs random commands, queries and timers on independent instances of a state machine, without a cluster. The
  * instances differ as workers do: in clock and randomness, in the queries that they get, and in their snapshots and
- * restarts. This needs the package fast-check, which draws and shrinks the steps.
+ * restarts. The package fast-check must be installed: it generates the steps, and shortens a failing sequence.
  * @param machine - The result of `defineMachine`, or the URL of any state machine's module.
  * @example await checkMachine(seats, { commands: { hold: [{ seat: 'A1', user: 'ann' }] } });
  * @throws A `MachineCheckError` if the instances diverge, or if the inputs do not reach the handlers. BAD_OPTION for a
@@ -206,9 +206,9 @@ class Coverage {
   }
 
   #explain(what: string, names: readonly string[]): string {
-    const examples = names.map((name) => `  ${this.#examples.get(name) ?? `${name} was never drawn; allow more runs`}`);
+    const examples = names.map((name) => `  ${this.#examples.get(name) ?? `${name} was never called; raise \`runs\``}`);
     const remedy =
-      'give inputs that get through in the options `commands` and `queries`; an empty list leaves a name out';
+      'give valid inputs in the options `commands` and `queries`, or give an empty list to skip a command or query';
     return [`${what}:`, ...examples, remedy].join('\n');
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Runs a state machine in a worker thread, without a cluster. `checkMachine` uses this, and so do the commands that
- * measure a state machine, each with its own program for the thread.
+ * Runs a state machine in a worker thread, without a cluster. `checkMachine` uses this file, and so do the tools that
+ * measure a state machine (tools/machine). Each user chooses the script that the thread runs.
  */
 import { once } from 'node:events';
 import type { Worker } from 'node:worker_threads';
@@ -10,11 +10,14 @@ import { textOf } from '../../../node/machine/result-writer.ts';
 import { startThread } from './start-thread.ts';
 import type { Description, Setup, TestCase, Verdict } from './steps.ts';
 
-/** Imports sequence.ts. Rejects with BAD_OPTION if fast-check is missing; `user` names the feature that needs it. */
+/**
+ * Loads sequence.ts, which depends on the optional package fast-check. Rejects with BAD_OPTION if that package is not
+ * installed. `user` names the feature that needs the package, for the error message.
+ */
 export const loadSequences = (user = 'checkMachine') =>
   import('./sequence.ts').catch((cause: NodeJS.ErrnoException) => {
     if (cause.code !== 'ERR_MODULE_NOT_FOUND') throw cause;
-    throw new ScriptoriumError('BAD_OPTION', `${user} needs fast-check: npm install --save-dev fast-check`, {
+    throw new ScriptoriumError('BAD_OPTION', `${user} needs fast-check; run \`npm install --save-dev fast-check\``, {
       cause,
     });
   });
@@ -22,8 +25,8 @@ export const loadSequences = (user = 'checkMachine') =>
 const TIMEOUT_MILLIS = 60_000;
 
 /**
- * Runs one test case at a time in a worker thread. Its promises reject with STATE_MACHINE_FAILED if the state machine
- * ends the thread, or blocks it for TIMEOUT_MILLIS.
+ * Runs one test case at a time in a worker thread. The promises of this class reject with STATE_MACHINE_FAILED if the
+ * state machine makes the thread exit, or blocks the thread for TIMEOUT_MILLIS.
  */
 export class CheckerThread<Task = TestCase, Result = Verdict> {
   readonly #thread: Worker;

@@ -10,7 +10,10 @@ import type { CheckFailure, Counterexample, Step, Verdict } from './steps.ts';
 interface Treatment {
   /** The instance sees the clock and the randomness of another host. */
   readonly isElsewhere?: boolean;
-  /** Which queries the instance gets: those with `isForAll`, or only a query that is the last step. Default: all. */
+  /**
+   * Which queries the instance gets. `for-all`: only those marked `isForAll`. `last`: a query only if it is the last
+   * step. By default, the instance gets every query.
+   */
   readonly queries?: 'for-all' | 'last';
   /** The instance is restored from a snapshot after every step, without reloading its module. */
   readonly restores?: boolean;
@@ -26,14 +29,14 @@ interface Suspect {
   readonly other: string;
 }
 
-/** All treatments at once. This is tried first, so a correct state machine needs only one comparison. */
+/** All treatments combined. This is tried first, so a correct state machine needs only one comparison. */
 const EVERYTHING: Suspect = {
   treatment: { isElsewhere: true, queries: 'for-all', restores: true, restarts: true },
   kind: 'nondeterministic',
   other: 'on another worker',
 };
 
-/** The single treatments. The first that makes the instances diverge determines the kind of fault. */
+/** The individual treatments. The first one that makes the instances diverge determines the kind of fault. */
 const SUSPECTS: readonly Suspect[] = [
   { treatment: { isElsewhere: true }, kind: 'nondeterministic', other: 'on another worker' },
   { treatment: { queries: 'last' }, kind: 'query-changes-state', other: 'without the queries before' },

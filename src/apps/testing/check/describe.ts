@@ -1,4 +1,4 @@
-/** Lists a state machine's commands and queries with their JSON Schemas, so that a check can draw inputs for them. */
+/** Lists a state machine's commands and queries with their JSON Schemas, from which `checkMachine` generates inputs. */
 import type { StateMachine } from '../../../node/machine/contract.ts';
 import type { Handler, Handlers, Machine } from '../../typed/format/definition.ts';
 import type { JsonSchema } from './from-schema.ts';

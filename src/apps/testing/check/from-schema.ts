@@ -35,7 +35,7 @@ export interface JsonSchema {
 }
 
 const POOL_SIZE = 3;
-/** From this depth on, optional properties and array items are left out, so that recursive schemas end. */
+/** From this depth on, optional properties and optional array items are omitted, so that recursive values end. */
 const SHALLOW_DEPTH = 4;
 const MAX_DEPTH = 32;
 
@@ -55,7 +55,7 @@ const TEXTS = [
 ];
 /** Candidates for numbers: typical counts, and durations in milliseconds. */
 const NUMBERS = [0, 1, 2, 3, -1, 0.5, 100, 1000, 60_000];
-/** Candidates for a schema without a type, as for dates and bigints, which JSON Schema cannot describe. */
+/** Candidates for a schema without a type. Dates and bigints get such a schema, as JSON Schema has no type for them. */
 const ANYTHING = ['a', 'b', 1, 2, true, null, 1n, 2n, new Date(Date.UTC(2030)), Uint8Array.of(1), { a: 1 }, ['a']];
 
 /** @internal Kept out of the published declarations, because users may not have the types of fast-check. */
@@ -63,7 +63,10 @@ export const arbitraryOf = (root: JsonSchema): Arbitrary<unknown> => new Transla
 
 class Translation {
   readonly #root: JsonSchema;
-  /** Caches each `$ref` by depth. Otherwise a schema that refers to itself twice would double with each level. */
+  /**
+   * Caches the arbitrary for each `$ref` and depth. Without the cache, the work for a schema that refers to itself
+   * twice would double with each level.
+   */
   readonly #referred = new Map<string, Arbitrary<unknown>>();
 
   constructor(root: JsonSchema) {

@@ -26,7 +26,7 @@ export interface Observation {
   readonly digest: string | undefined;
 }
 
-/** A fault that shows in a single instance, without a comparison, such as reading the host's clock. */
+/** A fault that one instance reveals without being compared with another, such as reading the host's clock. */
 export class Misuse extends Error {
   readonly kind: CheckFailure;
 
@@ -37,7 +37,8 @@ export class Misuse extends Error {
 }
 
 /**
- * The errors that a typed machine's state throws at a forbidden change. Outcomes have only messages, hence patterns.
+ * The errors that a typed machine's state throws when the user's code misuses it. They are matched by their messages,
+ * because an outcome has only the message of an error.
  */
 const REFUSED_CHANGES: readonly (readonly [RegExp, CheckFailure])[] = [
   [/cannot be changed here, where the state is only read/, 'query-changes-state'],
@@ -82,7 +83,10 @@ export class Instance {
     return seen;
   }
 
-  /** Replaces the state machine with a new instance from `module`, through a snapshot. Throws `Misuse` on failure. */
+  /**
+   * Takes a snapshot, restores it into a new state machine from `module`, and continues with that machine. Throws
+   * `Misuse` on failure.
+   */
   moveTo(module: Module): void {
     if (this.#machine.snapshot === undefined) return;
     try {
@@ -124,8 +128,9 @@ export const exactLoader =
     moduleOf(await loadProgram(bundle, home), bundle.settings);
 
 /**
- * Returns a faster loader, which compiles the module once as a function. `exactLoader` compiles an ECMAScript module at
- * each load, and Node.js never frees it. An exact load must have happened first, because it sets up globals.
+ * Returns a faster loader, which compiles the module only once, as a function. In contrast, `exactLoader` compiles an
+ * ECMAScript module at each load, and Node.js never frees such modules. Load the module with `exactLoader` once before
+ * using this loader, because that sets up globals that the module needs.
  */
 export function quickLoader(setup: Setup): Loader {
   if (setup.commonJs === null) return exactLoader(setup);

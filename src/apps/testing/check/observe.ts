@@ -5,7 +5,10 @@ import { decodeValue } from '../../typed/values/index.ts';
 import { show } from './show.ts';
 import type { Outcome } from './steps.ts';
 
-/** Runs `call`. `answer` is the complete result, for comparing. `outcome` is for people, and may be shortened. */
+/**
+ * Runs `call`, and returns its result in two forms. `answer` is complete, and is used to compare runs. `outcome` is for
+ * display, and may be shortened.
+ */
 export function observe(isTyped: boolean, call: () => Uint8Array | undefined): { outcome: Outcome; answer: string } {
   try {
     const answer = call() ?? new Uint8Array(0);

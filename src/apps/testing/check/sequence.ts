@@ -31,7 +31,8 @@ interface Drawn {
 }
 
 /**
- * Drawn steps with log indexes. A step keeps its index when others are removed, as `context.random()` depends on it.
+ * Drawn steps with log indexes. A step keeps its index when shrinking removes other steps, because the results of
+ * `context.random()` depend on the index.
  */
 export type Sequence = readonly (Drawn & { readonly index: number })[];
 
@@ -41,7 +42,8 @@ const DAY_MILLIS = 86_400_000;
 const ADVANCES_MILLIS = [1, 1, 10, 1000, 1000, 60_000, 3_600_000, DAY_MILLIS, 400 * DAY_MILLIS];
 const WEIGHTS = { restart: 2, advance: 10, query: 25, command: 63 };
 /**
- * The most attempts to shrink the steps, and again to shrink their inputs. Each attempt loads the module repeatedly.
+ * Maximum number of attempts in each of the two stages of `shrink`. Attempts are slow, because each loads the module
+ * several times.
  */
 const MAX_SHRINKS = 400;
 
@@ -51,15 +53,17 @@ export function sourcesOf({ typed, canSnapshot }: Description, given: Partial<Re
     typed === null ? byteSources(section, given[section]) : typedSources(section, typed[section], given[section]);
   const sources = { commands: of('commands'), queries: of('queries'), canSnapshot };
   if (sources.commands.length === 0)
-    throw badOption('commands', 'there are none to run; give examples or an arbitrary');
+    throw badOption('commands', 'there are none to run; give a list of examples or a fast-check arbitrary');
   return sources;
 }
 
 /**
  * Returns an endless supply of inputs for each command, for load generators. `count` inputs are drawn for each command,
- * and then repeat. `given` is like the option `commands` of `checkMachine`, with two additions: inputs may be a
- * function of the round number, and the inputs of a byte-level state machine may be grouped under names. The commands
- * that `given` names come last in the result, in the same order. Throws BAD_OPTION.
+ * and are then used in a cycle. Throws BAD_OPTION.
+ *
+ * `given` is like the option `commands` of `checkMachine`, with two additions. A command's inputs may be a function
+ * that returns the input for a round number. And the inputs of a byte-level state machine may be grouped under names.
+ * In the result, the commands that `given` names come last, in the order of `given`.
  */
 export function commandInputs(typed: Description['typed'], given: object | undefined, count: number, seed: number) {
   const hasNames =
@@ -108,7 +112,10 @@ const advance = (...choices: number[]): Arbitrary<Drawn> =>
     text: `clock.advance(${millis})`,
   }));
 
-/** Encodes a call. The bytes are copied, because posting a pooled Buffer to the thread would copy the whole pool. */
+/**
+ * Encodes a call. The bytes are copied, because they may be a view of Node's shared Buffer pool, and posting such a
+ * view to the checking thread would copy the whole pool.
+ */
 const callOf = ({ name, bytesOf, textOf }: Source, input: unknown) => ({
   name,
   bytes: new Uint8Array(bytesOf(input)),
@@ -133,8 +140,8 @@ function sequences({ commands, queries, canSnapshot }: Sources, length: number):
     ...among(WEIGHTS.restart, restarts),
   );
   const half = fc.array(step, { minLength: Math.ceil(length / 2), maxLength: Math.ceil(length / 2) });
-  // Every sequence has a restart in the middle. It ends with each query, and a jump of ten years to fire pending
-  // timers.
+  // Every sequence has a restart in the middle. At its end, it runs each query once, and then advances the clock by ten
+  // years to fire the pending timers.
   return fc
     .tuple(half, fc.tuple(...restarts), half, fc.tuple(...asked, advance(3660 * DAY_MILLIS)))
     .map((parts) => parts.flat().map((drawn, position) => ({ ...drawn, index: position + 1 })));
@@ -200,7 +207,7 @@ function byteSources(section: Section, given: unknown): Source[] {
 
 function typedSources(section: Section, schemas: InputSchemas, given: unknown = {}): Source[] {
   if (typeof given !== 'object' || given === null || Array.isArray(given))
-    throw badOption(section, 'give an object with the inputs for each name');
+    throw badOption(section, 'must be an object that maps each name to its inputs');
   const byName = new Map<string, unknown>(Object.entries(given));
   for (const name of byName.keys())
     if (!schemas.has(name))
@@ -224,7 +231,7 @@ function inputsOf(path: string, given: unknown): Arbitrary<unknown> | null {
   if (Array.isArray(given)) return given.length === 0 ? null : fc.constantFrom(...given);
   // `instanceof` would fail for a test in CommonJS, which has its own copy of fast-check.
   if (typeof (given as Partial<Arbitrary<unknown>> | null)?.generate === 'function') return given as Arbitrary<unknown>;
-  throw badOption(path, 'give a list of examples, or an arbitrary of fast-check');
+  throw badOption(path, 'must be a list of examples or a fast-check arbitrary');
 }
 
 const badOption = (path: string, why: string): ScriptoriumError =>

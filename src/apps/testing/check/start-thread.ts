@@ -2,8 +2,9 @@
 import { Worker } from 'node:worker_threads';
 
 /**
- * Starts a thread without the process's flags, because preloaded modules would only slow it down. The variable of
- * `node --watch` is removed too: with it, Node.js 24 posts a message for each import among the thread's own messages.
+ * Starts a thread without the process's Node.js flags, because modules preloaded by flags would only slow it down. Also
+ * removes the environment variable that `node --watch` sets. With that variable, Node.js 24 posts a message for each
+ * import, and those messages would be mixed with the thread's own.
  */
 export function startThread(file: URL, workerData: unknown): Worker {
   const { WATCH_REPORT_DEPENDENCIES: _, ...env } = process.env;

@@ -1,14 +1,20 @@
-/** The messages between `checkMachine` and its worker thread. */
+/**
+ * The messages between `checkMachine` and its worker thread. The thread runs a sequence of steps on several instances
+ * of a state machine, and compares each instance with a reference instance.
+ */
 import type { Bundle } from '../../../node/machine/code.ts';
 import type { JsonSchema } from './from-schema.ts';
 
 /** One step of a test sequence. `text` describes the step in error messages, and `index` is its log index. */
 export type Step = { readonly text: string } & (
   | { readonly kind: 'command'; readonly name: string; readonly bytes: Uint8Array; readonly index: number }
-  /** Unless `isForAll` is set, only the reference instance gets the query, as only one real worker would. */
+  /**
+   * In a real cluster, only one worker gets a query. To imitate that, the instance that is compared with the reference
+   * may skip a query, unless `isForAll` is set.
+   */
   | { readonly kind: 'query'; readonly name: string; readonly bytes: Uint8Array; readonly isForAll: boolean }
   | { readonly kind: 'advance'; readonly millis: number; readonly index: number }
-  /** A worker starts again from a snapshot, so its module is loaded anew. */
+  /** Simulates the restart of a worker: reloads the state machine's module, and restores the state from a snapshot. */
   | { readonly kind: 'restart' }
 );
 
@@ -19,7 +25,7 @@ export type Ending = 'returned' | 'refused' | 'invalid' | 'failed';
 
 export interface Outcome {
   readonly ending: Ending;
-  /** The result or error, for people. */
+  /** The result or error, in human-readable form. */
   readonly text: string;
 }
 
@@ -29,7 +35,7 @@ export interface Outcome {
  * - `module-state`: data outside the state affects results, so a worker that has restarted differs from the others.
  * - `query-changes-state`: a worker that has answered a query differs from a worker that has not.
  * - `snapshot`: the state cannot be stored, or is different after `restore`.
- * - `failed-timer`: a timer throws or refuses, which no caller would see.
+ * - `failed-timer`: a timer's handler throws or refuses. A timer has no caller that would see the error.
  * - `untested`: the inputs did not reach the handlers, so nothing was tested.
  */
 export type CheckFailure =
@@ -42,7 +48,7 @@ export type CheckFailure =
 
 export interface Counterexample {
   readonly kind: CheckFailure;
-  /** The position of the step at which the fault showed, from 0. It is -1 if the initial states already differ. */
+  /** The position in `steps` of the step that revealed the fault, or -1 if the initial states already differ. */
   readonly position: number;
   readonly detail: string;
 }
@@ -56,7 +62,10 @@ export interface Setup {
   readonly home: string;
 }
 
-/** The input schema of each command or query. `none`: it has no schema. `unknown`: its library gives no JSON Schema. */
+/**
+ * The input schema of each command or query, by name. `none` means that the handler has no schema. `unknown` means that
+ * the schema's library cannot convert it to JSON Schema.
+ */
 export type InputSchemas = ReadonlyMap<string, JsonSchema | 'none' | 'unknown'>;
 
 /** The thread's first message, which describes the loaded state machine. */
@@ -68,9 +77,9 @@ export interface Description {
 
 export interface TestCase {
   readonly steps: readonly Step[];
-  /** Load the module as a worker does. That is slow, but errors then name the user's lines. */
+  /** Whether to load the module as a real worker does. That is slow, but errors then point to the user's code. */
   readonly isExact: boolean;
-  /** While a failing sequence is being shrunk, the only kind of fault to look for. */
+  /** If set, only this kind of fault is looked for. Used while `checkMachine` shortens a failing sequence. */
   readonly only?: CheckFailure;
 }
 

@@ -1,6 +1,6 @@
 /**
- * The worker thread in which `checkMachine` runs a state machine. Loading a state machine replaces globals, which must
- * not happen to the test's own thread.
+ * The worker thread in which `checkMachine` runs a state machine. A separate thread is needed because loading a state
+ * machine replaces global functions such as `Date.now`, and the test's own thread must keep the originals.
  */
 import './host.ts';
 import { parentPort, workerData } from 'node:worker_threads';

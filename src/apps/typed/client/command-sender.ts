@@ -16,9 +16,9 @@ import { type Call, type CallOutcome, decodeOutcomes, encodeCalls, OUTCOME, TYPE
 import { utf8Length } from '../values/text.ts';
 import { describeMachine, resultOf } from './outcomes.ts';
 
-/** Larger batches would gain nothing. With this size, one batch is replicated while the previous one is applied. */
+/** Larger batches would be no faster. This size lets the cluster replicate one batch while it applies another. */
 const MAX_BATCH_CALLS = 256;
-/** The most bytes that a call needs besides its name, key and input: three lengths, and the kind of the command. */
+/** The maximum encoding overhead of a call: the lengths of its name, key and input, and the kind of the command. */
 const FRAMING_BYTES = 7;
 
 /** A call whose promise is not settled yet. */
@@ -56,7 +56,7 @@ export class CommandSender {
     if (bytes > MAX_ENTRY_BYTES)
       throw new ScriptoriumError(
         'TOO_LARGE',
-        `a call of ${name} takes ${bytes} bytes, the bound is ${MAX_ENTRY_BYTES}`,
+        `the call of ${name} is too large: it needs ${bytes} bytes, but the limit is ${MAX_ENTRY_BYTES}`,
       );
     const calls = this.#batcher.batchFor(bytes, options);
     return new Promise((resolve, reject) => calls.push({ name, key, input, resolve, reject }));
@@ -83,8 +83,8 @@ export class CommandSender {
   }
 
   /**
-   * Proposes one batch and settles its calls. The machine defers calls when the results of their entry have grown too
-   * large. Deferred calls have not run, and are proposed again.
+   * Proposes one batch and settles its calls. If the results of one log entry grow too large, the state machine defers
+   * the entry's remaining calls. Deferred calls have not run, so this method proposes them again.
    */
   async #propose(calls: readonly Waiting[], options: ProposeOptions): Promise<void> {
     const deadlineAt = deadlineOf(options);
@@ -108,7 +108,10 @@ export class CommandSender {
 const deadlineOf = ({ deadlineMillis = DEFAULT_DEADLINE_MILLIS }: ProposeOptions): number =>
   systemClock.now() + deadlineMillis;
 
-/** Returns the time left. It is rounded up, so that batches that are released together can get equal options. */
+/**
+ * Returns the time left until `deadlineAt`, rounded up to whole milliseconds. Batches that are released together can
+ * then have equal options.
+ */
 const millisUntil = (deadlineAt: number): number => Math.max(0, Math.ceil(deadlineAt - systemClock.now()));
 
 function settle(call: Waiting, outcome: CallOutcome): void {
@@ -123,6 +126,6 @@ function settle(call: Waiting, outcome: CallOutcome): void {
 function notExecuted(error: unknown): unknown {
   if (!isScriptoriumError(error) || error.outcome === 'not-executed') return error;
   const code = error.code === 'DEADLINE_EXCEEDED' || error.code === 'ABORTED' ? 'DEADLINE_BEFORE_SEND' : error.code;
-  const message = `the command was not sent, because the cluster did not say which state machine it has (${error.code})`;
+  const message = `the command was not sent, because the client could not check the cluster's state machine (${error.code})`;
   return new ScriptoriumError(code, message, { outcome: 'not-executed', cause: error });
 }

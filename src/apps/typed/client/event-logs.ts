@@ -15,7 +15,7 @@ export type AsJson<Value> = Value extends string | number | boolean | null | und
       ? { [Key in keyof Value]: AsJson<Value[Key]> }
       : Value;
 
-/** A log that only the machine writes. Its records and messages have the event as their `value`. */
+/** A log that only the state machine writes to. The `value` of each of its records and messages is the event. */
 export type EventLog<Event> = Omit<NamedLog<Event>, 'append' | 'appendBatch' | 'acquire' | 'delete'>;
 
 /** One `EventLog` for each log that the machine's `events` declares with a schema, by the name of the log. */

@@ -1,4 +1,4 @@
-/** Lets an operator list, retry and drop the timers of a typed state machine whose handlers have thrown. */
+/** Lets an operator list, retry and drop a typed machine's failed timers: the timers whose handler has thrown. */
 
 import { checkArgument, integer, rule } from '../../../base/options.ts';
 import type { CallOptions, LogService } from '../../../node/client/log-service.ts';
@@ -21,11 +21,14 @@ export interface FailedTimer {
   readonly attempts: number;
   /** The error message of the last attempt, with file and line. */
   readonly error: string;
-  /** The time of the next attempt, in milliseconds since 1970 by the log's clock. Null if only `retry` will run it. */
+  /**
+   * The time of the next attempt, in milliseconds since 1970 by the log's clock. Null if there are no more automatic
+   * attempts, so that the timer runs again only after a call of `retry`.
+   */
   readonly nextMillis: number | null;
 }
 
-/** The failed timers of a typed state machine. Each call rejects like a command, and can be repeated. */
+/** The failed timers of a typed state machine. The methods can fail as a command can, and are safe to retry. */
 export interface FailedTimers {
   /**
    * Yields the failed timers in the order in which they were set.
@@ -33,13 +36,14 @@ export interface FailedTimers {
    */
   list(options?: CallOptions): AsyncGenerator<FailedTimer, void>;
   /**
-   * Makes the failed timers with these numbers (at most 10,000) due now. Resolves with how many were found. A timer
-   * that throws again stays in the list.
+   * Makes the failed timers with these numbers due immediately. Accepts at most 10,000 numbers. Resolves with the count
+   * of timers that were found. A timer that throws again stays in the list.
    * @example await cluster.client.failedTimers.retry([17]);
    */
   retry(numbers: readonly number[], options?: CallOptions): Promise<number>;
   /**
-   * Removes the failed timers with these numbers (at most 10,000) permanently. Resolves with how many were found.
+   * Permanently removes the failed timers with these numbers. Accepts at most 10,000 numbers. Resolves with the count
+   * of timers that were found.
    * @example await cluster.client.failedTimers.drop([17]);
    */
   drop(numbers: readonly number[], options?: CallOptions): Promise<number>;
@@ -47,7 +51,7 @@ export interface FailedTimers {
 
 const NUMBER = integer(0);
 const SOME_NUMBERS = rule(
-  'an array with the `number` of up to 10,000 timers',
+  'an array of at most 10,000 timer numbers',
   (given) => Array.isArray(given) && given.length <= 10_000 && given.every((one) => NUMBER.accepts(one)),
 );
 
@@ -62,7 +66,7 @@ export function failedTimersOf(service: LogService): FailedTimers {
   async function resolve(kind: number, numbers: readonly number[], options: CallOptions = {}): Promise<number> {
     checkArgument('numbers', numbers, SOME_NUMBERS);
     const command = Buffer.concat([Uint8Array.of(kind), NUMBERS.encode(numbers)]);
-    // Rejects unless the machine is typed. A byte-level state machine could mistake the command for one of its own.
+    // Check first that the machine is typed. A byte-level state machine could mistake the command for one of its own.
     await describeMachine(service, options);
     return RESOLVED.decode((await service.propose(command, { ...options, evenIfFull: true })).result);
   }

@@ -29,8 +29,8 @@ import { Watches } from './watches.ts';
 /** Options of a command of a typed state machine. */
 export interface CommandOptions extends ProposeOptions {
   /**
-   * 1 to 255 bytes of text. Of all calls with this key, from any process, one takes effect, and the others get its
-   * outcome. So a call whose outcome is `unknown` can simply be repeated.
+   * 1 to 255 bytes of text. Of all calls with this key, from any process, only one takes effect, and the others return
+   * that call's result. So a call that failed with the outcome `unknown` can simply be repeated.
    */
   readonly idempotencyKey?: string | undefined;
 }
@@ -56,8 +56,9 @@ export interface MachineType {
 }
 
 /**
- * The type of the state machine that a module exports, by default or under a name. It is used in the declaration files
- * that `scriptorium build` writes. For a byte-level state machine it is `MachineType`, which has no handler names.
+ * The type of the state machine that a module exports, as its default export or as a named export. The declaration
+ * files that `scriptorium build` writes use this type. For a byte-level state machine it is `MachineType`, which has no
+ * handler names.
  */
 export type ExportedMachine<Module> = Module extends { readonly default: infer Default extends MachineType }
   ? Default
@@ -68,10 +69,10 @@ export type ExportedMachine<Module> = Module extends { readonly default: infer D
 /** What `machineClient` returns. */
 export interface MachineClient<Of extends MachineType> {
   /**
-   * One method for each command. It resolves with the result once the command is durable and applied. Calls that wait
-   * together with equal options share log entries. Rejects with a `Refusal`; INVALID_INPUT with `issues`;
-   * COMMAND_FAILED if the handler throws, which changes nothing; BAD_OPTION for an unknown name, a key that was used
-   * for another call, or a machine that is not typed; TOO_LARGE, MEMORY_FULL, ABORTED, NO_QUORUM, HALTED,
+   * One method for each command. It resolves with the result once the command is durable and applied. Concurrent calls
+   * with equal options are batched into shared log entries. Rejects with a `Refusal`; INVALID_INPUT with `issues`;
+   * COMMAND_FAILED if the handler throws, which changes nothing; BAD_OPTION for an unknown name, an idempotency key
+   * that was used for another call, or a machine that is not typed; TOO_LARGE, MEMORY_FULL, ABORTED, NO_QUORUM, HALTED,
    * STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   readonly commands: {
@@ -109,7 +110,9 @@ export interface MachineClient<Of extends MachineType> {
 
 const SERVICE = withMethods('a Client or a WorkerNode', 'propose', 'read');
 const NAME = matching('1 to 200 characters of ASCII without spaces', CALL_NAME);
-/** Limits the methods that `byName` caches, because an application may pass on names that its own users have chosen. */
+/**
+ * Limits how many methods `byName` caches. Names may come from an application's users, and so be unlimited in number.
+ */
 const MAX_KEPT_METHODS = 256;
 const NO_OPTIONS = {};
 const checkCallOptions = optionsCheck<CallOptions>(CALL_RULES);
@@ -189,7 +192,7 @@ function byName<Options>(call: (name: string, input: unknown, options?: Options)
   const get = (_: object, name: string | symbol) => {
     if (typeof name === 'symbol' || name === 'then' || name === 'toJSON') return undefined;
     const value = (input: unknown, options?: Options) => call(name, input, options);
-    // Cache the method as a plain property, so that later calls do not reach the proxy, which is the prototype.
+    // Cache the method as an own property of `methods`. Later calls then bypass the proxy, which is only its prototype.
     if (kept++ < MAX_KEPT_METHODS) Reflect.defineProperty(methods, name, { value });
     return value;
   };
@@ -198,9 +201,9 @@ function byName<Options>(call: (name: string, input: unknown, options?: Options)
 }
 
 /**
- * Wraps `items` in a generator that ends when `signal` is aborted, the service stops, or `return` is called. The
- * `return` of an ordinary generator waits for a pending `next`, which never settles if the watched answer stays the
- * same.
+ * Wraps `items` in a generator that ends when `signal` is aborted, the service stops, or `return` is called. An
+ * ordinary generator would not do: its `return` waits for a pending `next`, and that `next` never settles if the
+ * watched answer stays the same.
  */
 function interruptible<Item>(
   service: LogService,

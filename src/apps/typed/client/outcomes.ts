@@ -36,7 +36,7 @@ export function resultOf(name: string, { status, value: bytes }: CallOutcome): u
     case OUTCOME.overloaded:
       throw new ScriptoriumError('OVERLOADED', String(value));
     default:
-      throw unreadable(new Error(`there is no status ${status}`));
+      throw unreadable(new Error(`unknown outcome status ${status}`));
   }
 }
 
@@ -45,7 +45,7 @@ export function invalidInput(name: string, issues: readonly InputIssue[]): Scrip
   return new ScriptoriumError('INVALID_INPUT', `the input of ${name} is not valid: ${reasons.join('; ')}`, { issues });
 }
 
-/** Returns the result in the answer to the query `name`, or throws its error. */
+/** Decodes the answer to the query `name`. Returns the query's result, or throws the query's error. */
 export function answerOf(name: string, answer: Uint8Array): unknown {
   try {
     return resultOf(name, decodeOutcomes(answer, 1)[0] as CallOutcome);
@@ -76,12 +76,12 @@ const notTypedIfUnreadable = (error: unknown): unknown =>
 const notTyped = (cause: unknown): ScriptoriumError =>
   new ScriptoriumError(
     'BAD_OPTION',
-    'the state machine of this cluster was not made by defineMachine, so nothing was done; check the addresses, or call it with `propose` and `read`',
+    "nothing was done, because this cluster's state machine was not made by defineMachine; check the addresses, or use `propose` and `read` instead",
     { cause },
   );
 
 const unreadable = (cause: unknown): ScriptoriumError =>
-  new ScriptoriumError('BAD_FRAME', 'the answer of the state machine does not decode', { outcome: 'unknown', cause });
+  new ScriptoriumError('BAD_FRAME', "cannot decode the state machine's answer", { outcome: 'unknown', cause });
 
 function decode(bytes: Uint8Array): unknown {
   try {

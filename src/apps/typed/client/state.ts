@@ -1,4 +1,7 @@
-/** Reads the state of a typed state machine page by page, for inspection. The machine needs no query for this. */
+/**
+ * Reads the state of a typed state machine page by page, for inspection. This works for every typed machine, even one
+ * that defines no queries.
+ */
 
 import { checkArgument, integer, optionsCheck, rule, withMethods } from '../../../base/options.ts';
 import { CALL_RULES, type CallOptions, type LogService } from '../../../node/client/log-service.ts';
@@ -10,7 +13,8 @@ import { ask } from './outcomes.ts';
 /** Which page `readState` reads. */
 export interface StateOptions extends CallOptions {
   /**
-   * Fields, keys and indexes, like `accounts.ada.holds[0]`. A key with a dot or bracket is quoted: `users["a@b.org"]`.
+   * The part of the state to read, as a path like `accounts.ada.holds[0]`. Quote a key that contains a dot or a
+   * bracket: `users["a@b.org"]`.
    * @defaultValue the whole state
    */
   readonly path?: string | undefined;
@@ -52,9 +56,9 @@ export function stateQuery(options: StateOptions): Uint8Array {
 
 /**
  * Reads a page of the live state, for inspection. Each page is linearizable, but pages are read separately: if entries
- * are deleted between two reads, the second page is shifted. `service` is a `Client` or a `WorkerNode`.
+ * are deleted between two reads, the second read may skip some entries. `service` is a `Client` or a `WorkerNode`.
  * @example const { value, next } = await readState(client, { path: 'accounts', limit: 20 });
- * @throws BAD_OPTION if nothing is at the path, or the machine is not typed; and what `LogService.read` throws.
+ * @throws BAD_OPTION if nothing is at the path, or the machine is not typed. Also any error of `LogService.read`.
  */
 export async function readState(service: LogService, options: StateOptions = {}): Promise<StatePage> {
   checkArgument('service', service, withMethods('a Client or a WorkerNode', 'read'));

@@ -14,7 +14,7 @@ import { ANY_CHANGE, asKey, NO_HASH, WATCH_REPLY, WATCH_REQUEST, type WatchReply
 import { readFailure } from './outcomes.ts';
 
 /**
- * The most long polls that one client keeps open. This is a quarter of the queries that a connection allows at once.
+ * The most long polls that one client keeps open. This is a quarter of the limit on a connection's queries in flight.
  */
 export const MAX_WAITING_READS = 1024;
 
@@ -59,7 +59,10 @@ export class Watches {
     }
   }
 
-  /** Waits for the next reply to `query`, and joins an equal open request if there is one. Null if `signal` aborts. */
+  /**
+   * Waits for the next reply to `query`. Shares an open request with the same query and hash, if there is one. Resolves
+   * with null if `signal` aborts.
+   */
   #ask(query: Uint8Array, knownHash: string, signal: AbortSignal): Promise<Reply | null> {
     const key = knownHash + asKey(query);
     const { watchers, unwanted } = this.#requests.get(key) ?? this.#start(key, query, knownHash);

@@ -17,8 +17,9 @@
  *   failedTimers:              see timers/format.ts, which also has the answers to these and to `fire`
  *   all other kinds:           nothing
  *
- * An answer is a list of outcomes, each a `u8 status` and a value. `calls` gets one outcome for each call, and a query
- * gets one. The queries `fit`, `checkDefinitionSummary` and `approvedPlan` are checks: they throw, or answer nothing.
+ * An answer is a list of outcomes, each a `u8 status` and a value. The answer to `calls` has one outcome for each call,
+ * and the answer to a query has one outcome. The queries `fit`, `checkDefinitionSummary` and `approvedPlan` are checks:
+ * they throw if the check fails, and otherwise give an empty answer.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -45,7 +46,10 @@ export const TYPED_QUERY = {
   approvedPlan: 231,
 } as const;
 
-/** The statuses of an outcome, each with the meaning of its value. Only a call that `returned` can change the state. */
+/**
+ * The statuses of an outcome. The status also says what the outcome's value holds. Only a call with the status
+ * `returned` can have changed the state.
+ */
 export const OUTCOME = {
   /** The value is what the handler has returned. */
   returned: 0,
@@ -61,12 +65,13 @@ export const OUTCOME = {
   keyReused: 5,
   /** A limit was reached. The same call may succeed later. */
   overloaded: 6,
-  /** The call did not run, because earlier calls used up the entry's space for results. The client sends it again. */
+  /** The call did not run, because earlier calls of its log entry used up the space for results. The client retries. */
   deferred: 7,
 } as const;
 
 /**
- * Whether an outcome with this status may quote an error of Node.js or a source line, and so differ between workers.
+ * Returns true if an outcome with this status holds an error message. Such a message may quote an error of Node.js or
+ * a source line, so it may differ between workers.
  */
 export const hasErrorMessage = (status: number): boolean => status === OUTCOME.failed || status === OUTCOME.invalid;
 
@@ -125,8 +130,8 @@ function writeValue(value: Uint8Array, bytes: Buffer, start: number): number {
 }
 
 /**
- * Decodes the calls of a command or query. All are decoded at once, so that malformed bytes throw before any call has
- * run. The inputs share memory with `bytes`.
+ * Decodes the calls of a command or query. All calls are decoded up front, so that malformed bytes cause an error
+ * before any call has run. The inputs share memory with `bytes`.
  */
 export function decodeCalls(bytes: Uint8Array): Call[] {
   const reader = new ByteReader(bytes, 1);
@@ -173,7 +178,7 @@ export function withoutMessages(answer: Uint8Array): Uint8Array {
   return from === 0 ? answer : Buffer.concat([...kept, answer.subarray(from)]);
 }
 
-/** Decodes exactly `count` outcomes. Throws BAD_FRAME otherwise, as when a machine that is not typed has answered. */
+/** Decodes `count` outcomes. Throws BAD_FRAME for any other content, such as the answer of a byte-level machine. */
 export function decodeOutcomes(answer: Uint8Array, count: number): CallOutcome[] {
   const reader = new ByteReader(answer);
   const nextValue = valuesOf(reader, answer);
@@ -182,15 +187,15 @@ export function decodeOutcomes(answer: Uint8Array, count: number): CallOutcome[]
     while (outcomes.length < count) outcomes.push({ status: reader.u8(), value: nextValue() });
     reader.end();
   } catch (cause) {
-    const message = 'the answer is not that of a state machine made by defineMachine';
+    const message = 'the answer does not come from a state machine made by defineMachine';
     throw new ScriptoriumError('BAD_FRAME', message, { outcome: 'unknown', cause });
   }
   return outcomes;
 }
 
 /**
- * Returns a function that reads the next length-prefixed value as a plain view. `reader.raw` would make a Buffer, and
- * for the typical value of a few bytes that costs more than decoding it.
+ * Returns a function that reads the next length-prefixed value as a Uint8Array view. `reader.raw` would return a
+ * Buffer, and creating a Buffer costs more than decoding a typical value of a few bytes.
  */
 function valuesOf(reader: ByteReader, { buffer, byteOffset }: Uint8Array): () => Uint8Array {
   return () => {
@@ -199,6 +204,9 @@ function valuesOf(reader: ByteReader, { buffer, byteOffset }: Uint8Array): () =>
   };
 }
 
-/** Whether `client.logs[name]` is reserved: for a method, or for a property that `await` or `JSON.stringify` calls. */
+/**
+ * Returns true if `name` cannot name an event log, because `client.logs[name]` is reserved. It is either a method of
+ * `client.logs`, or a property that `await` or `JSON.stringify` would call.
+ */
 export const isTakenLogName = (name: string): boolean =>
   name in Object.prototype || ['log', 'list', 'follow', 'releaseHold', 'then', 'toJSON'].includes(name);

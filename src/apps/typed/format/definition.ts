@@ -13,7 +13,10 @@ export interface TimerOptions {
   readonly id?: string;
 }
 
-/** The logs that a machine emits to, by name. Each has the schema of its events, stored as JSON, or else `'bytes'`. */
+/**
+ * The logs to which a machine emits events, by name. Each name maps to the schema of events that are stored as JSON, or
+ * to `'bytes'` for events that are raw bytes.
+ */
 export type EventSchemas = Readonly<Record<string, StandardSchemaV1 | 'bytes'>>;
 
 /** The type of the event that `emit` takes for a log with this schema. */
@@ -24,7 +27,7 @@ export type StoredEventOf<Schema> = Schema extends StandardSchemaV1 ? StandardSc
 /** The schema of a machine's settings. Its input and its output are objects. */
 export type SettingsSchema = StandardSchemaV1<object | undefined, object>;
 
-/** A value that cannot be changed at any level. */
+/** A value that is read-only, including all nested values. */
 export type Frozen<Value> = Value extends object ? { readonly [Key in keyof Value]: Frozen<Value[Key]> } : Value;
 
 /** What handlers read as `settings`: the output of the schema. A machine without a schema has an empty object. */
@@ -46,7 +49,7 @@ export type SettingsOption<Of> =
 /** The context that `state`, migrations and queries receive. The context of a command extends it. */
 export interface SettingsContext<Settings = unknown> {
   /**
-   * The settings that are in force at this place in the log, as the machine's schema has output them. They are frozen.
+   * The settings in force at this point in the log, after parsing by the machine's schema. They are frozen.
    * For instance: `command((state, _input, { settings }) => (state.totalCents += settings.priceCents))`.
    */
   readonly settings: Settings;
@@ -65,12 +68,12 @@ export interface CommandContext<
   readonly now: number;
   /** The index of this log entry. Calls that were batched into one entry have the same index. */
   readonly index: number;
-  /** A number in [0, 1), the same on every worker. `Math.random()` does the same. Never use it for secrets. */
+  /** Returns a number in [0, 1), the same on every worker, as `Math.random()` does here. Never use it for secrets. */
   random(): number;
   /**
    * Sets a timer that runs the handler `name` once, when `millis` have passed on the log's clock. The handler may be in
-   * `timers` or in `commands`. The name and the input are checked at once. The compiler checks them too, if `timers`
-   * comes before `commands` in the definition.
+   * `timers` or in `commands`. The name and the input are checked when the timer is set. The compiler checks them too,
+   * if `timers` comes before `commands` in the definition.
    */
   after<Name extends keyof Timers & string>(
     millis: number,
@@ -145,7 +148,7 @@ export interface QueryBuilder<State, Settings = unknown> {
   ): Handler<undefined, Result>;
 }
 
-/** How long and how many idempotency keys a machine remembers. */
+/** How many idempotency keys a machine remembers, and for how long. */
 export interface IdempotencyOptions {
   /**
    * How long a key is remembered after its first use, in milliseconds on the log's clock.
@@ -153,8 +156,8 @@ export interface IdempotencyOptions {
    */
   readonly keepMillis?: number;
   /**
-   * The most keys that are remembered, at most 8,000,000. Calls with new keys get OVERLOADED at this limit, and also
-   * when the remembered outcomes take 256 bytes times this number (but at least 16 MiB).
+   * The most keys that are remembered, at most 8,000,000. At this limit, calls with new keys fail with OVERLOADED. They
+   * also fail when the remembered outcomes reach `max(256 * maxKeys, 16 MiB)` bytes.
    * @defaultValue 1,000,000
    */
   readonly maxKeys?: number;
@@ -189,15 +192,15 @@ export interface RollbackBounds {
    */
   readonly keepMillis?: number;
   /**
-   * The most commands and timers that are recorded after a migration, at most 8,000,000. Recording also stops at 256
-   * bytes times this number (but at least 16 MiB). A rollback replays the recorded calls while writes wait, and loses
-   * all later calls.
+   * The most commands and timers that are recorded after a migration, at most 8,000,000. Recording also stops when the
+   * recorded calls reach `max(256 * maxCalls, 16 MiB)` bytes. A rollback replays the recorded calls, and blocks writes
+   * while it does so. Calls that were made after recording stopped are lost in a rollback.
    * @defaultValue 100,000
    */
   readonly maxCalls?: number;
 }
 
-/** What `defineMachine` takes. Write `settings` and `state` first: the compiler infers from top to bottom. */
+/** The argument of `defineMachine`. Write `settings` and `state` first: types are inferred from the top down. */
 export interface MachineDefinition<
   State,
   Commands extends Handlers,
@@ -207,14 +210,14 @@ export interface MachineDefinition<
   Olds = unknown,
   Schema extends SettingsSchema | null = null,
 > {
-  /** The identity of the machine, whatever its file is called. Code with another name never takes over the state. */
+  /** The identity of the machine, independent of its file name. Code with another name never takes over the state. */
   readonly name: string;
-  /** The version of the state's shape, from 1 on; 1 if it is left out. Code may change while the version stays. */
+  /** The version of the state's shape, counted from 1; by default 1. The code may change without a new version. */
   readonly version?: number;
   /**
    * The schema of the values that the machine is started with, such as a price. Its input and output must be plain
    * objects of JSON values, and it must not strip a field. Settings are stored in the log with the code, so changing
-   * them is a deploy.
+   * them takes a deploy.
    * For instance: `settings: z.object({ priceCents: z.number().int().default(500) })`.
    * @defaultValue none: the machine refuses all settings
    */
@@ -222,9 +225,9 @@ export interface MachineDefinition<
   /** Makes the initial state: an object of plain data. */
   readonly state: (context: SettingsContext<SettingsIn<Schema>>) => State;
   /**
-   * Functions that convert the state, each under the version that it leads to. A migration declares the type of the
-   * state that it takes. It must return the input of the next migration, and the last one must return the type of
-   * `state`. A new top-level field needs no migration, because it gets its value from `state`.
+   * Functions that convert the state from one version to the next, keyed by the new version. A migration declares the
+   * type of the state that it takes. It must return the input type of the next migration, and the last migration must
+   * return the type of `state`. A new top-level field needs no migration, because `state` supplies its initial value.
    * For instance: `migrations: { 2: (old: { cents: number }): State => ({ money: { cents: old.cents } }) }`.
    */
   readonly migrations?: {
@@ -233,13 +236,15 @@ export interface MachineDefinition<
       context: SettingsContext<SettingsIn<NoInfer<Schema>>>,
     ) => NoInfer<Migrated<To, Olds, State>>;
   };
-  /** How long and how many idempotency keys are remembered. */
+  /** How many idempotency keys are remembered, and for how long. */
   readonly idempotency?: IdempotencyOptions;
   /** How long the state from before a migration is kept, so that the migration can be rolled back. */
   readonly rollback?: RollbackBounds;
   /**
-   * The logs that commands emit to. They exist from the deploy on. Clients cannot append to, acquire or delete them.
-   * @defaultValue none: any event may go to any log unchecked, and the machine owns a log if it writes the first record
+   * The named logs to which commands emit events. The logs exist as soon as the code is deployed. Clients cannot append
+   * to them, acquire them or delete them.
+   * @defaultValue none: commands may emit any event to any log, unchecked. The machine owns each log whose first record
+   * it has written.
    */
   readonly events?: Events;
   /** Commands that only timers run. No client can call them. */
@@ -266,9 +271,9 @@ export interface CheckedDefinition<
   readonly settings: Schema;
   /** Makes the initial state. */
   readonly state: (context: never) => State;
-  /** The function that leads to each version from the one before. */
+  /** For each version, the function that converts the state from the previous version. */
   readonly migrations: Readonly<Record<number, (old: never, context: never) => object>>;
-  /** How long and how many idempotency keys are remembered. */
+  /** How many idempotency keys are remembered, and for how long. */
   readonly idempotency: Required<IdempotencyOptions>;
   /** How long the state from before a migration is kept. */
   readonly rollback: Required<RollbackBounds>;

@@ -3,8 +3,8 @@
  * inside the state machine.
  *
  * A probe is a query that runs one handler on a copy of the state, and then undoes its changes. So the old and the new
- * code can be given the same calls, and a call that only the new code fails reveals a bug. A probe has no idempotency
- * key, so the handler really runs, and no remembered outcome answers in its place.
+ * code can be given the same calls, and a call that fails only with the new code reveals a bug. A probe has no
+ * idempotency key. With a key, the original call's stored outcome would be returned, and the handler would not run.
  */
 import { crc32 } from 'node:zlib';
 import type { MachineRuntime } from '../../../node/machine/code.ts';
@@ -26,7 +26,7 @@ const PROBES_PER_NAME = 8;
 const MAX_GUESSES = 32;
 
 /**
- * The content of a `probe` query. If the handler returns, the value of the outcome is a boolean: whether the handler
+ * The input of a `probe` query. If the handler does not throw, the probe's result is a boolean: true if the handler
  * returned something other than null or undefined.
  */
 export interface Probe {
@@ -50,9 +50,9 @@ export function fewOfEach<Item>(items: readonly Item[], nameOf: (item: Item) => 
 const queryOf = (probe: Probe): Uint8Array => Buffer.concat([Uint8Array.of(TYPED_QUERY.probe), encodeValue(probe)]);
 
 /**
- * Returns the queries with which the new code is to be checked. `read` queries the old code. The first query checks the
- * summary of the old definition. The others are probes, made from recent calls and pending timers, that the old code
- * has answered without failing.
+ * Returns the queries with which the dry run checks the new code. `read` queries the old code. The first query makes
+ * the new code compare its definition with a summary of the old one (runtime/definition-summary.ts). The others are
+ * probes, made from recent calls and pending timers. Probes that already fail with the old code are left out.
  */
 export const probesFor: MachineRuntime['probesFor'] = async (recent, read) => {
   const ask = async (query: Uint8Array) => decodeOutcomes(await read(query), 1)[0] as CallOutcome;

@@ -1,4 +1,4 @@
-/** `Refusal`, the error with which a typed machine's command or query turns a call down on purpose. */
+/** `Refusal`, the error that a typed machine's command or query throws to refuse a call on purpose. */
 
 /**
  * Marks refusals, so that they are recognized without comparing classes. The machine's thread, a bundled client and a
@@ -15,14 +15,14 @@ export class Refusal<Code extends string = string, Data = unknown> extends Error
   override readonly name = 'Refusal';
   /** A command that is refused has changed nothing. */
   readonly outcome = 'not-executed';
-  /** Why the call was refused, for the caller's code to test. */
+  /** Why the call was refused, as a string that the calling program can compare. */
   readonly code: Code;
-  /** What the handler has passed with the code. */
+  /** The details that the handler passed to the constructor. */
   readonly data: Data;
 
   /**
    * @param data - Details for the caller: any plain data that a state may hold.
-   * @throws A TypeError if `code` is no string.
+   * @throws A TypeError if `code` is not a string.
    * @example
    * if (state.seats.has(seat)) throw new Refusal('TAKEN', { seat });
    */
@@ -34,8 +34,8 @@ export class Refusal<Code extends string = string, Data = unknown> extends Error
   }
 }
 Object.defineProperty(Refusal.prototype, BRAND, { value: true });
-// Make `instanceof Refusal` test the brand. An application may bundle its own copy of this class, while its node throws
-// the copy in the installed package.
+// Make `instanceof Refusal` test for BRAND. An application may bundle its own copy of this class, while its embedded
+// node throws instances of the class in the installed package.
 Object.defineProperty(Refusal, Symbol.hasInstance, {
   value(this: typeof Refusal, value: object) {
     return this === Refusal ? isRefusal(value) : Object.prototype.isPrototypeOf.call(this.prototype, value);
@@ -43,7 +43,7 @@ Object.defineProperty(Refusal, Symbol.hasInstance, {
 });
 
 /**
- * Whether `error` is a refusal of the state machine, and has this `code` if one is given.
+ * Returns true if `error` is a `Refusal`. If `code` is given, the refusal must also have that code.
  * @example
  * if (isRefusal(error, 'TAKEN')) console.log(error.data);
  */

@@ -54,7 +54,10 @@ export interface KeptStateStats {
   readonly version: number;
   /** The file and hash of the bundle that last ran on this state. Null if the machine does not run in a cluster. */
   readonly code: { readonly file: string; readonly hash: string } | null;
-  /** When the state will be dropped, by the log's clock. Null until the first `expire` command after the migration. */
+  /**
+   * When the state will be dropped, by the log's clock. Null right after the migration, until the leader's internal
+   * command `expire` starts the period for which the state is kept.
+   */
   readonly untilMillis: number | null;
   /** The size of the kept state and its recorded calls. */
   readonly bytes: number;
@@ -67,7 +70,10 @@ export interface KeptStateStats {
 export interface RollbackStats {
   /** The kept states, oldest first. */
   readonly kept: readonly KeptStateStats[];
-  /** When the leader should next propose the command `expire`, by the log's clock; null if there is no need. */
+  /**
+   * When the leader should next propose the internal command `expire`, which drops expired states. The time is by the
+   * log's clock. Null if the command is not needed.
+   */
   readonly nextMillis: number | null;
 }
 
@@ -79,7 +85,7 @@ export interface RollbackAnswer<Input = Uint8Array> {
   readonly last: RollbackReport<Input> | null;
 }
 
-/** The content of the query `approvedPlan`: the losses that the operator accepted. A rollback must cause no others. */
+/** The input of the query `approvedPlan`: the losses that the operator accepted. A rollback must not lose more. */
 export type ApprovedPlan = Omit<RollbackReport, 'calls'>;
 
 export const encodeApprovedPlan = ({ from, to, groups }: ApprovedPlan): Uint8Array =>

@@ -1,5 +1,6 @@
 /**
- * The query that reads one page of a typed machine's state, for `readState` and `scriptorium state`, and its answer.
+ * The format of the `state` query and of its answer. `readState` and `scriptorium state` use this query to read a typed
+ * machine's state one page at a time.
  */
 
 export const MAX_PAGE_ENTRIES = 10_000;
@@ -19,17 +20,17 @@ export interface StatePage {
   /** The `version` of the state machine. */
   readonly version: number;
   /**
-   * The value at the path. A container has only the entries of this page. A string or byte array has up to 65,536
-   * characters or bytes.
+   * The value at the requested path. If it is a container, such as an object or an array, it includes only this page's
+   * entries. If it is a string or a byte array, it includes at most 65,536 characters or bytes.
    */
   readonly value: unknown;
-  /** How many entries, characters or bytes there are in all pages; null for any other value. */
+  /** The total of entries, characters or bytes in all pages. Null unless the value is a container, string or bytes. */
   readonly size: number | null;
   /** The `from` of the next page; null if this is the last. */
   readonly next: number | null;
   /**
-   * Whether a large part inside `value` was cut short. Such a part ends with a text like `… 12 more`. Read the path of
-   * that part to see the rest.
+   * Whether a large value nested inside `value` was cut short. Such a nested value ends with a text like `… 12 more`.
+   * To see all of it, read its own path.
    */
   readonly isAbridged: boolean;
 }

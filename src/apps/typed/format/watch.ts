@@ -9,7 +9,8 @@ import { TYPED_QUERY } from './calls.ts';
 const { custom, rest, struct, tagged, u32 } = codec;
 
 /**
- * Answers are identified by SHA-256. Unlike a counter, a hash is valid on every worker and after a restart or deploy.
+ * Answers are identified by their SHA-256 hash. Unlike a version counter, a hash means the same on every worker, and
+ * after a restart or a deploy.
  */
 const HASH_BYTES = 32;
 /** The hash that a client sends while it has no answer. Hashes are Latin-1 strings, so they can be keys of a Map. */

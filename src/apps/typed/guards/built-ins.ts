@@ -2,8 +2,9 @@
  * Freezes the built-in objects (`Object`, `Array.prototype` and so on) in the thread of a typed state machine.
  *
  * A command can reach a built-in object by accident: `state.accounts[name]` is the function `Object` if the name is
- * "constructor". Data written there would be in no snapshot, so workers would come to differ. With frozen built-ins the
- * write throws. Some properties stay writable, because freezing them would slow V8 down or break common libraries.
+ * "constructor". Snapshots would not contain data written to that object, so the workers would diverge. With frozen
+ * built-ins, the write throws. Some properties stay writable, because freezing them would slow V8 down or break common
+ * libraries.
  */
 import { runInNewContext } from 'node:vm';
 import { POLYFILLED } from './temporal.ts';
@@ -28,18 +29,19 @@ export function freezeBuiltIns(): void {
   if (isDone) return;
   isDone = true;
   for (const object of builtIns()) {
-    // After any change to `RegExp.prototype`, `replace` takes seven times as long. No value in a state leads to it.
+    // Leave `RegExp.prototype` alone: any change to it makes `replace` seven times slower, and a command cannot reach
+    // it through a value in the state.
     if (object === RegExp.prototype) continue;
     freeze(object);
-    // After a change, V8 keeps a prototype as a slow hash table. Making and enumerating an object that inherits from
-    // the prototype makes V8 optimize it again.
+    // V8 turns a prototype that was changed into a slow hash table. To make V8 optimize the prototype again, create an
+    // object that inherits from it, and enumerate that object.
     if (Object.hasOwn(object, 'constructor')) for (const _ in Object.setPrototypeOf({}, object)) break;
   }
 }
 
 /**
- * Returns every object that can be reached from the language's globals, from its iterators and functions, or from
- * `Buffer`.
+ * Returns every object that can be reached from the standard JavaScript globals, from `Buffer`, or from a built-in
+ * iterator, a generator function or an async function.
  */
 function builtIns(): Set<object> {
   const names: string[] = runInNewContext('Object.getOwnPropertyNames(globalThis)');
@@ -82,14 +84,15 @@ function openKeysOf(object: object): readonly Key[] | null {
   // These two stay writable, because redefining them turns off V8's fast `map`, `slice` and spread.
   if (object === Array.prototype) return ['constructor', Symbol.iterator];
   if (object === TypedArray.prototype || object instanceof TypedArray) return ['constructor'];
-  // Generators and subclasses that were compiled to ES5 assign these two properties. `allowOverriding` is no option,
-  // because accessors here would turn off V8's fast iteration.
+  // Generators and subclasses that were compiled to ES5 assign these two properties. `allowOverriding` cannot be used,
+  // because its accessors would turn off V8's fast iteration.
   if ([ITERATOR, Function.prototype, ...EXTENDED].includes(object)) return ['constructor', Symbol.iterator];
   if (object === Intl) return [];
   if (object === Error) return ['stackTraceLimit', 'prepareStackTrace'];
   // @js-temporal/polyfill replaces these two methods as soon as it is imported.
   if (object === Reflect.get(Intl, 'DurationFormat')?.prototype) return ['format', 'formatToParts'];
-  // ES5-style error classes assign `constructor`, and Node.js recognizes an error only if that property is no accessor.
+  // ES5-style error classes assign `constructor`. `allowOverriding` cannot be used, because Node.js does not recognize
+  // an error whose `constructor` is an accessor.
   return object === Error.prototype || object instanceof Error ? ['constructor'] : null;
 }
 
@@ -100,8 +103,8 @@ function isOverridden(object: object, key: Key): boolean {
 
 /**
  * Makes a property read-only on `object`, but still assignable on objects that inherit from it. A plain read-only
- * property would also forbid `this.name = 'MyError'`. The setter defines the property on the receiver, which throws
- * only if the receiver is the frozen built-in.
+ * property on `Error.prototype` would also forbid `this.name = 'MyError'`. So the property becomes an accessor. Its
+ * setter defines the property on the object that is assigned to, which throws if that object is the frozen built-in.
  */
 function allowOverriding(object: object, key: Key): void {
   const inherited: unknown = Reflect.get(object, key);

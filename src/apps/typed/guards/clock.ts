@@ -3,9 +3,9 @@
  * What `Date.now()`, `new Date()` and `Math.random()` do depends on which code is running (see scope.ts):
  *
  * - A command gets the time and the seeded random numbers of its log entry.
- * - A query, a migration or the initial state has no log entry. The user's own calls are refused. Libraries get made-up
- *   values, and the result must not depend on them; see `withoutClockOrRandomness`.
- * - While the machine's module loads, the user's calls are refused, and libraries get fixed values.
+ * - A query, a migration or the initial state has no log entry. Calls from the user's code throw. Libraries get made-up
+ *   values, and the result must not depend on these values; see `withoutClockOrRandomness`.
+ * - While the machine's module loads, calls from the user's code throw, and libraries get fixed values.
  * - Outside the machine, the functions work as usual.
  *
  * Sources that cannot be made repeatable, such as `crypto.randomUUID()` and `performance.now()`, throw in a machine.
@@ -43,12 +43,15 @@ const CRYPTO = [
 const NO_ENTRY = 'only a command has the clock and randomness of the log, so pass the value in or keep it in the state';
 const USE_NOW = 'use context.now in a command';
 
-/** Two made-up times, before and after the dates of most programs. They differ in every field, and one is in summer. */
+/**
+ * Two made-up times, in 1970 and 2200, so that the dates of most programs lie between them. They differ in every field
+ * (year, month, hour and so on), and only one is in summer.
+ */
 const DISTANT_TIMES = [0, Date.UTC(2200, 6, 20, 13, 31, 41, 501)];
-/** Only this many reads of the clock get a stack trace, because a trace costs more than parsing a date does. */
+/** Only the first reads of the clock get a stack trace, because a trace costs more than, say, parsing a date. */
 const MAX_TRACED_READS = 8;
 
-/** Generates the made-up random numbers: the multiples of this number, modulo 1, are spread evenly. */
+/** The nth made-up random number is `(n * GOLDEN_RATIO) % 1`. These numbers are spread evenly between 0 and 1. */
 const GOLDEN_RATIO = 0.618_033_988_749_895;
 
 /** The clock and randomness that libraries get within `withoutClockOrRandomness`. */
@@ -66,7 +69,8 @@ interface MadeUpClock {
 let madeUp: MadeUpClock | null = null;
 let hostNow = Date.now;
 /**
- * Supplies time and randomness to libraries that seed themselves while they load, so all workers get the same seeds.
+ * A fake log entry that supplies time and randomness while the machine's module loads. Some libraries seed themselves
+ * at that point, and all workers must get the same seeds.
  */
 let loadingEntry = new Entry(0, 0, 0);
 
@@ -77,10 +81,12 @@ export function resetLoadingEntry(): void {
 /**
  * Runs `work`, which has no log entry, and throws if its result depends on the clock or on randomness.
  *
- * Libraries cannot simply be denied both: date libraries read the clock even to parse a complete date, and some draw a
- * seed. So if a library uses either, `work` runs again with other times and numbers, and `isSame` compares the results.
- * `what` names the work in error messages. `isLogged` means that the result becomes replicated state. All workers must
- * then reach the same verdict, so the host's real time is not among the times that are tried.
+ * Such calls cannot simply throw in libraries: date libraries read the clock even to parse a complete date, and some
+ * libraries draw a random seed. So if a library makes such a call, `work` runs again with other times and random
+ * numbers, and `isSame` compares the results. `what` names the work in error messages.
+ *
+ * `isLogged` means that the result becomes replicated state. All workers must then agree on whether this function
+ * throws, so `work` sees only made-up times. Otherwise its first run sees the host's real time.
  */
 export function withoutClockOrRandomness<Result>(
   what: string,
@@ -111,16 +117,16 @@ const describeRead = (trace: Error): string =>
   `${trace.message}${callerIn(trace) === 'library' ? ' in a library' : ''} (${placeOf(trace)})`;
 
 /**
- * Records a use of the clock or randomness outside a command, and returns the made-up clock. Throws if it is not
- * allowed.
+ * Counts a use of the clock or randomness outside a command, and returns the made-up clock. Throws if the call comes
+ * from the user's own code, or from outside `withoutClockOrRandomness`.
  */
 function readMadeUp(what: string): MadeUpClock {
   if (madeUp === null) return refuse(what, NO_ENTRY);
   if (madeUp.reads < MAX_TRACED_READS) {
     const trace = tracedError(what);
     madeUp.traces.push(trace);
-    // Users of date-fns must write `parse(text, format, new Date())`, so a query may call `new Date()` itself. This is
-    // safe, because the answer is returned only if it is the same at the real time and at both distant times.
+    // Exception: the user's code may call `new Date()` in a query, as date-fns needs `parse(text, format, new Date())`.
+    // This is safe, because the answer is returned only if it is the same at the real time and at both distant times.
     const mayBeParsing = what === 'new Date()' && madeUp.millis === 'present';
     if (!mayBeParsing && callerIn(trace) === 'user') refuse(what, NO_ENTRY);
   }
@@ -147,8 +153,9 @@ function now(what: string): number {
 }
 
 /**
- * Returns the entry that supplies time and randomness while the machine's module loads. Throws if the caller is the
- * user's code. Returns null if the caller is Node.js or this package, which keep running and need the real clock.
+ * Returns the entry that supplies time and randomness to a library while the machine's module loads. Throws if the
+ * call comes from the user's code. Returns null if it comes from Node.js or this package, whose own work continues
+ * during the load and needs the real clock.
  */
 function entryWhileLoading(what: string): Entry | null {
   const caller = callerIn(tracedError());
@@ -218,7 +225,7 @@ export function guardRandomness(): void {
     const entry = scope === LOADING ? entryWhileLoading('Math.random()') : scope;
     return typeof entry === 'string' ? madeUpRandom() : (entry?.random() ?? original());
   });
-  // Zero unsafe buffers. Bytes that a command does not overwrite would otherwise come from this host's memory.
+  // Fill the result of `allocUnsafe` with zeros. Otherwise it holds leftover memory, which differs between workers.
   for (const name of ['allocUnsafe', 'allocUnsafeSlow'])
     replace(Buffer, name, (self, given, original) => (original.apply(self, given) as Buffer).fill(0));
   const remedy = 'pass ids and secrets in as input, or use context.random() in a command';

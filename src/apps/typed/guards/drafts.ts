@@ -9,7 +9,7 @@ import { draftOf, nativeCopy } from '../values/index.ts';
 import { replace } from './scope.ts';
 
 const COMPARISONS = ['deepEqual', 'notDeepEqual', 'deepStrictEqual', 'notDeepStrictEqual', 'partialDeepStrictEqual'];
-/** Methods of Set in newer versions of Node.js. They only read the Set, so they can run on a copy. */
+/** Methods that Set has in newer versions of Node.js. They do not modify the Set, so they can run on a copy. */
 const SET_ALGEBRA = [
   'union',
   'intersection',
@@ -34,13 +34,15 @@ export function disguiseDrafts(): void {
   replace(util.types, 'isMap', (_, [value], original) => original(value) || draftOf(value)?.node.kind === 'map');
   replace(util.types, 'isSet', (_, [value], original) => original(value) || draftOf(value)?.node.kind === 'set');
 
-  // These are replaced on the prototype, because libraries copy a Set with `Set.prototype.difference.call`.
+  // Replace these methods on Set.prototype, not just on drafts, because some libraries call them directly, as in
+  // `Set.prototype.difference.call(draft, …)`.
   for (const name of SET_ALGEBRA)
     replace(Set.prototype, name, (self, given, original) =>
       original.apply(draftOf(self) ? nativeCopy(self) : self, given),
     );
 
-  // Freezing a proxy freezes its target, and all drafts share a few targets. So a draft only records that it is frozen.
+  // Freezing a proxy freezes its target object. Drafts share their targets, so that would affect other drafts too.
+  // Instead, only mark the draft as frozen.
   replace(Object, 'freeze', (_, [value], original) => {
     const draft = draftOf(value);
     if (draft === undefined) return original(value);

@@ -15,7 +15,7 @@ const FRAME = /^ {4}at (?:.*? \()?(?:file:\/\/)?(\/.*\/)([^/]+:\d+):\d+\)?$/gm;
 /** Returns the frames of the user's files and of libraries, innermost first. Node.js and this package are left out. */
 function framesOf({ stack }: Pick<Error, 'stack'>): Frame[] {
   const own = new URL('../../../', import.meta.url);
-  // With source maps, frames name the sources in place of the compiled files.
+  // With source maps, frames name the files in src/ instead of the compiled files in dist/src/, so match both.
   const ownDirectories = [own.pathname, fileURLToPath(own)].flatMap((path) => [
     path,
     path.replace(/dist\/src\/$/, 'src/'),
@@ -45,13 +45,13 @@ export function callerIn(error: Error): 'user' | 'library' | 'host' {
 const IMPORT = /^ {4}at (?:__require|__init|.*node:internal\/modules\/)/m;
 
 /**
- * Whether a call in the user's files led to `error`, directly or through libraries. Frames beyond an import are
- * ignored, so what a library does while it loads is not blamed on the file that imports it.
+ * Whether a call in the user's files led to `error`, directly or through libraries. If a module was being loaded, the
+ * frames of its importers are ignored. So what a library does while it loads is not blamed on the file that imports it.
  */
 export const isCausedByUser = (error: Error): boolean =>
   framesOf({ stack: String(error.stack).split(IMPORT, 1).join() }).some(({ isLibrary }) => !isLibrary);
 
-/** The depth of stack traces. V8's default of ten frames often ends inside a library, before the user's line. */
+/** How many frames a stack trace keeps. V8's default of ten often ends inside a library, before the user's line. */
 export const MAX_FRAMES = 40;
 
 export function tracedError(message?: string): Error {

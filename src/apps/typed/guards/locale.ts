@@ -14,8 +14,8 @@ interface Service {
 
 /**
  * Returns a function that rewrites the arguments of a call, so that the argument at `position` is a supported locale.
- * JavaScript falls back to the host's locale if the argument is missing, and also if `service` does not know it, as
- * with the common 'default'. In both cases en-US is passed.
+ * JavaScript falls back to the host's locale if the argument is missing, or names a locale that `service` does not
+ * support, such as the commonly used 'default'. In both cases the function substitutes en-US.
  */
 function withLocale(service: Service, position = 0): (given: unknown[]) => unknown[] {
   // Cache the last lookup, because a sort asks for the same locale in every comparison.

@@ -55,7 +55,7 @@ export const refusalSince = (count: number): Error | null => (refusals > count ?
 export function refuse(what: string, remedy: string): never {
   const where = typeof scope === 'string' ? scope : 'a command';
   const error = tracedError(`${what} would differ between workers, and is not available in ${where}; ${remedy}`);
-  // Elsewhere the runtime catches the error and adds file and line. While a module loads, they must be added here.
+  // In other scopes, the typed runtime catches the error and adds the file and line. It does not while a module loads.
   if (scope === LOADING) error.message += ` (${placeOf(error)})`;
   refusals++;
   lastRefusal = error;
@@ -65,8 +65,9 @@ export function refuse(what: string, remedy: string): never {
 const isDirect = (trace: Error): boolean => callerIn(trace) === 'user';
 
 /**
- * Makes the methods `names` of `owner` throw inside a machine. Libraries generate ids and start stopwatches while they
- * load, so during loading a call is refused only if `isByUser` attributes its stack trace to the user's code.
+ * Makes the methods `names` of `owner` throw inside a machine. There is one exception: while the machine's module
+ * loads, libraries may call them, because many generate ids or read the time then. During the load, a call throws only
+ * if `isByUser` attributes its stack trace to the user's code.
  */
 export function forbid(
   owner: object,

@@ -1,6 +1,7 @@
 /**
- * Helps the determinism guards with the `Temporal` date API. Only some versions and builds of Node.js have it natively.
- * A state machine may also bundle a polyfill, which installs itself on global objects.
+ * Helpers for the `Temporal` date API, for the guards that keep a typed machine's code deterministic. Only some
+ * versions and builds of Node.js have `Temporal` natively. A state machine may also bundle a polyfill, which installs
+ * itself on global objects.
  */
 
 /** The part of the native `Temporal` that the guards use. */
@@ -22,7 +23,10 @@ export function temporalPrototypes(ofClasses: RegExp): object[] {
   return names.flatMap((name) => Reflect.get(temporal, name).prototype ?? []);
 }
 
-/** The properties in which a polyfill installs itself, by their owner. They stay writable when built-ins are frozen. */
+/**
+ * The properties that a polyfill overwrites, as a map from the object to the property's name. They stay writable when
+ * the other built-ins are frozen.
+ */
 export const POLYFILLED = new Map<object, string>([
   [globalThis, 'Temporal'],
   [Intl, 'DateTimeFormat'],
@@ -32,14 +36,15 @@ export const POLYFILLED = new Map<object, string>([
 let originals: (readonly [owner: object, key: string, value: unknown])[] | undefined;
 
 /**
- * Resets the `POLYFILLED` properties to the values that they had at the first call. Otherwise newly deployed code would
- * see the polyfill of the previous code on a running worker, but not on a worker that starts later.
+ * Resets the `POLYFILLED` properties to the values that they had at the first call. Without this reset, workers could
+ * diverge after a deploy: the new code would see the old code's polyfill on a running worker, but not on a worker that
+ * starts later.
  */
 export function removePolyfill(): void {
   originals ??= Array.from(POLYFILLED, ([owner, key]) => [owner, key, Reflect.get(owner, key)]);
   for (const [owner, key, value] of originals) {
     if (owner === globalThis && value === undefined) Reflect.deleteProperty(owner, key);
-    // The property is defined even if its value is undefined, because it cannot be added once its owner is frozen.
+    // Define the property even if its value is undefined. A polyfill could not add it once the object is frozen.
     else Object.defineProperty(owner, key, { value, writable: true, configurable: true });
   }
 }

@@ -26,8 +26,9 @@ const OFFSET = /:\d[^+-]{0,64}([+-]\d+(?::\d+)?)/;
 const { parse, UTC } = Date;
 
 /**
- * Like `Date.parse`, but reads a text without a zone as UTC. The text that V8 gets always ends with a zone, and V8 uses
- * the last zone that it finds. So even a text that the patterns here misjudge means the same on all hosts.
+ * Like `Date.parse`, but treats a text without a time zone as UTC. The text passed to V8's parser always ends with a
+ * zone, and V8 uses the last zone in a text. So the result is the same on all hosts, even if the patterns above misread
+ * the text.
  */
 function parseInUtc(given: string): number {
   const [text = ''] = given.split('\0', 1); // V8 reads no further.
@@ -62,7 +63,8 @@ export function timeInUtc(given: unknown[]): unknown {
 }
 
 /**
- * Converts a value to a primitive as `new Date(value)` does. An array or a library's object may become a date string.
+ * Converts a value to a primitive as `new Date(value)` does. This is needed because an array, or an object of a date
+ * library, may convert to a string, which must then be parsed as UTC.
  */
 function primitiveOf(value: unknown): unknown {
   if (Object(value) !== value) return value;

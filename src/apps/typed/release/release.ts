@@ -1,5 +1,5 @@
 /**
- * Turns what an application or a test gives as its state machine into the code that workers run.
+ * Converts the state machine that an application or a test passes in to the code that workers run.
  *
  * Workers run a state machine in threads of their own, and a function cannot be sent to another thread. So they need
  * the module that defines the machine. The application may give the module's URL, a built machine, or the value that
@@ -24,8 +24,8 @@ export interface Release {
 const BY_URL = "give the URL of its module, such as new URL('./machine.ts', import.meta.url)";
 
 /**
- * Bundles `machine`, and attaches `settings` to the bundle. Attaching needs no bundler, so it also works for a built
- * machine. The settings are checked against their schema later, when the code is loaded.
+ * Bundles `machine`, and attaches `settings` to the bundle. Settings can also be attached to a built machine, because
+ * that needs no bundler. The settings are checked against their schema later, when the code is loaded.
  * Rejects with BAD_OPTION, or with STATE_MACHINE_FAILED if a file of the module is missing or has an error.
  */
 export async function releaseOf(machine: unknown, settings?: unknown): Promise<Release> {
@@ -42,7 +42,7 @@ async function codeOf(machine: unknown): Promise<Release> {
   }
   const href: unknown = (machine as Partial<URL> | null)?.href;
   if (typeof href !== 'string' || !href.startsWith('file:'))
-    refuse(`give what defineMachine has returned, a machine that was built beforehand, or ${BY_URL}`);
+    refuse(`give the return value of defineMachine or a built machine, or ${BY_URL}`);
   const module = new URL(href);
   return { module, bundle: await bundleModule(module) };
 }
@@ -50,19 +50,19 @@ async function codeOf(machine: unknown): Promise<Release> {
 async function releaseOfDefinition(machine: object): Promise<Release> {
   const origin = originOf(machine) ?? refuse(`it was not made by defineMachine; ${BY_URL}`);
   const { path, stamp, calls } = origin;
-  if (stamp === '') throw wrongPlace(null, 'the state machine was not defined in a file that can be read');
+  if (stamp === '') throw wrongPlace(null, 'the state machine was not defined in a readable file');
   const module = pathToFileURL(path);
   const bundle = await bundleModule(module);
-  if (stampOf(path) !== stamp) refuse(`${path} has changed since this process loaded it; start the process again`);
-  // Workers run the machine that the module exports. If the module defines several, that may not be `machine`.
+  if (stampOf(path) !== stamp) refuse(`${path} has changed since this process loaded it; restart the process`);
+  // Workers run the machine that the module exports. If the module defined several, they might run the wrong one.
   if (calls.size > 1) refuse(`${path} defines ${calls.size} state machines; give each a module of its own`);
   return { module, bundle };
 }
 
 /**
- * Returns the directory from which the native packages of a built machine are resolved, since a built machine does not
- * know where its sources were. This is the directory of the running program. If the program is a tool inside
- * `node_modules`, such as the server of Next.js, it is the directory of the surrounding project.
+ * Returns the directory from which the native packages of a built machine are resolved. A built machine does not record
+ * where its sources were, so the directory of the running program is used. If the program is a tool inside
+ * `node_modules`, such as the Next.js server, the directory of the surrounding project is used instead.
  */
 function applicationDirectory(): string {
   const program = process.argv[1];

@@ -2,12 +2,12 @@
  * Keeps what a typed state machine needs to roll back a migration.
  *
  * Before each migration, a snapshot of the user's state is kept here. Every command or timer that takes effect
- * afterwards is recorded as a run (trace.ts). To roll back, the old code restores the kept state and replays the runs
- * (runtime/roll-back-state.ts). Kept states expire after `rollback.keepMillis`, through a command that service.ts
- * proposes.
+ * afterwards is recorded; such a recording is called a "run" (trace.ts). To roll back, the old code restores the kept
+ * state and replays the runs (runtime/roll-back-state.ts). Kept states expire after `rollback.keepMillis`, through the
+ * `expire` command, which service.ts proposes.
  *
- * All of this is replicated state, so it survives restarts and failovers. In a snapshot of the machine, `HEAD` comes
- * first. Then follow, for each kept state, the pieces of its own snapshot and its runs.
+ * All of this is replicated state, so it survives restarts and failovers. `KeptStates.snapshot` writes `HEAD` first,
+ * and then, for each kept state, that state's snapshot pieces and its runs.
  */
 import { crc32 } from 'node:zlib';
 import type { Entry } from '../../../node/machine/entry.ts';
@@ -20,16 +20,13 @@ import { RUN, type Run, TEXT, Trace } from './trace.ts';
 
 const { ascii, bytes, list, nullable, struct, u8, u32, u64 } = codec;
 
-/** Several states are kept, because a migration that fixes a faulty one is written in a hurry, and may be wrong too. */
+/** Several states are kept, because a migration that hastily fixes a faulty migration may need a rollback too. */
 const MAX_STATES = 4;
+/** The runs of one kept state may use `maxCalls * BYTES_PER_RUN` bytes, but see `MIN_RUN_BYTES`. */
 const BYTES_PER_RUN = 256;
-/**
- * The smallest byte limit for the runs of one state, so that a small `maxCalls` still leaves space for large inputs.
- */
+/** The byte limit for runs is never below this, so that a small `maxCalls` still leaves space for large inputs. */
 const MIN_RUN_BYTES = 16 * 1024 * 1024;
-/**
- * How long the report of a rollback is kept. `keepMillis` does not apply, because the operator needs time to read it.
- */
+/** How long the report of a rollback is kept. The operator needs time to read it, even if `keepMillis` is short. */
 const REPORT_MILLIS = 24 * 60 * 60 * 1000;
 
 const HEAD = struct({
@@ -51,8 +48,8 @@ const HEAD = struct({
 
 interface Expiring {
   /**
-   * When the keeping period began, by the log's clock. A code upgrade has no access to that clock, so this is null
-   * until the next `expire` command.
+   * When the keeping period began, by the timestamps of log entries. States and reports are created during a code
+   * upgrade, which has no access to a timestamp. So this is null until the next `expire` command sets it.
    */
   sinceMillis: number | null;
 }
@@ -64,9 +61,9 @@ class KeptState implements Expiring {
   sinceMillis: number | null = null;
   /** The state as the pieces of a snapshot, which need far less memory than a live `Store`. */
   readonly pieces: Uint8Array[] = [];
-  /** The encoded runs until the next migration. They are Latin-1 strings, which need less memory than Uint8Arrays. */
+  /** The encoded runs between this state's migration and the next. Latin-1 strings use less memory than Uint8Arrays. */
   readonly runs: string[] = [];
-  /** How many further runs were not recorded because of the limits, by the name of the command or timer. */
+  /** The number of runs that were not recorded because a limit was reached, by the name of the command or timer. */
   readonly unrecorded = new Map<string, number>();
   pieceBytes = 0;
   runBytes = 0;
@@ -98,7 +95,7 @@ class KeptState implements Expiring {
 interface Versioned {
   readonly store: Store;
   readonly version: number;
-  /** The top-level fields that `state()` had in the code of this version. */
+  /** The top-level fields of the initial state that this version's `state()` returns. */
   readonly fields: readonly string[];
 }
 
@@ -128,7 +125,8 @@ export class KeptStates {
   }
 
   /**
-   * The report of a rollback that has only just happened, with no `expire` since; otherwise null. Dry runs check it.
+   * The report of the last rollback if no `expire` command has been applied since, and otherwise null. A dry run reads
+   * this to see whether the code upgrade under test has caused a rollback.
    */
   get fresh(): RollbackAnswer['last'] {
     return this.#last?.sinceMillis === null ? this.last : null;
@@ -194,7 +192,7 @@ export class KeptStates {
 
   /**
    * Applies the `expire` command: starts the keeping period of new states and reports, and drops the expired ones.
-   * `isHeld` is true after a restore from an archive, until the operator releases that hold. Nothing is dropped then.
+   * `isHeld` is true during the hold that follows a restore from an archive. Nothing is dropped during that hold.
    */
   expire(nowMillis: number, isHeld: boolean): void {
     for (const one of this.#expiring) one.sinceMillis ??= nowMillis;
@@ -204,7 +202,7 @@ export class KeptStates {
     if (isExpired(this.#last)) this.#last = null;
   }
 
-  /** Returns the report for service.ts, or null if neither a state nor the report of a rollback is kept. */
+  /** Returns what is kept and when the next `expire` is due, for service.ts. Null if no state and no report is kept. */
   stats(isHeld: boolean): RollbackStats | null {
     if (this.isEmpty && this.#last === null) return null;
     const times = this.#expiring.map((one) => this.#until(one)).filter((until) => until === null || !isHeld);

@@ -1,7 +1,8 @@
 /**
- * The worker's service for the states that a typed state machine keeps from before its migrations (kept-states.ts). It
- * shows them in the status, and raises an alarm if a rollback would lose calls. A state machine has no clock of its
- * own, so the leader also proposes an `expire` command when a kept state is due to be dropped.
+ * The worker's service for kept states, which are a typed state machine's states from before its migrations
+ * (kept-states.ts). The service shows them in the status, and raises an alarm if a rollback would lose calls. On the
+ * leader, it also proposes an `expire` command when a kept state is due to be dropped, because a state machine has no
+ * clock of its own.
  */
 import type { AlarmKind, Alarms } from '../../../base/alarms/alarms.ts';
 import { formatBytes, formatCounted } from '../../../base/format.ts';
@@ -38,7 +39,7 @@ const LOSSY_ROLLBACK: AlarmKind = {
 /** Raises or clears the alarm `lossy-rollback`. All workers keep the same states, so only the leader raises it. */
 export function updateRollbackAlarm(alarms: Alarms, kept: readonly KeptStateStats[], leads: boolean): void {
   const lossy = leads ? totalsOf(kept).findLast(({ unrecorded }) => unrecorded > 0) : undefined;
-  const message = lossy === undefined ? null : `more calls have followed version ${lossy.version} than are recorded`;
+  const message = lossy === undefined ? null : `some calls since version ${lossy.version} were not recorded`;
   alarms.update(LOSSY_ROLLBACK, message, { cause: lossy && describe(lossy) });
 }
 
@@ -57,6 +58,6 @@ function totalsOf(kept: readonly KeptStateStats[]): readonly KeptStateStats[] {
 
 function describe({ version, untilMillis, bytes, recorded, unrecorded }: KeptStateStats): string {
   const until = untilMillis === null ? '' : ` until ${new Date(untilMillis).toISOString()}`;
-  const lost = unrecorded === 0 ? '' : `; a rollback would LOSE ${formatCounted(unrecorded, 'call')} beyond its bounds`;
+  const lost = unrecorded === 0 ? '' : `; a rollback would LOSE ${formatCounted(unrecorded, 'call')} (not recorded)`;
   return `version ${version} is kept${until}, with ${formatCounted(recorded, 'later call')} (${formatBytes(bytes)})${lost}`;
 }

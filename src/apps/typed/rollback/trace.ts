@@ -1,9 +1,9 @@
 /**
- * Records one run of a command or timer, so that a rollback can replay it with the code from before a migration.
+ * Records one run of a command or timer, so that a rollback can replay the run with the code from before a migration.
  *
- * The record has everything that the handler got from outside the state: input, time, random seeds and the results of
- * `cancel`. It also has checksums of the validated input, the result, the events and the timers. With these, the replay
- * can tell whether the old code behaves differently.
+ * The recording contains everything that the handler used apart from the state: its input, the time, the random seeds
+ * and the return values of `context.cancel`. It also contains checksums of the validated input, the result, the emitted
+ * events and the timer changes. The replay compares these checksums to detect whether the old code behaves differently.
  */
 import { crc32 } from 'node:zlib';
 import type { Entry } from '../../../node/machine/entry.ts';
@@ -19,20 +19,21 @@ export const TEXT = bytes(u32).convert(
   (text) => Buffer.from(text),
 );
 
-/** The record of a command or timer that has taken effect. */
+/** The encoding of one recorded run of a command or timer that has taken effect. */
 export const RUN = struct({
   index: u64,
   timestampMillis: u64,
   /**
-   * The entry's random seed at the start, and after each call of `after` and `emit`. Those calls run schemas, which may
-   * draw random numbers. A replay skips the schemas, and takes the next seed from here.
+   * The log entry's random seed at the start of the run, and after each call of `context.after` and `context.emit`.
+   * Those calls validate their arguments with schemas, which may draw random numbers and so advance the seed. A replay
+   * skips that validation, and takes the resulting seed from this list instead.
    */
   seeds: list(u32, u32),
   isTimer: flag,
   name: ascii(CALL_NAME),
   key: TEXT,
   input: bytes(u32),
-  /** What each `cancel` has returned. */
+  /** The return value of each call of `context.cancel`. */
   cancelled: list(u32, flag),
   sums: struct({ input: u32, result: u32, events: u32, timers: u32 }),
 });
@@ -50,8 +51,8 @@ export class Trace {
   }
 
   /**
-   * Runs the handler with a context that records its calls. `input` is the output of the handler's schema. So if the
-   * old schema strips a field, the replay shows a different input checksum.
+   * Runs the handler with a context that records the handler's calls. `input` must already have passed through the
+   * handler's schema. That way, a replay gets a different input checksum if the old code's schema strips a field.
    */
   run(handler: Handler, state: unknown, input: unknown, context: CommandContext): unknown {
     this.#add('input', input);
@@ -94,8 +95,8 @@ export class Trace {
 }
 
 /**
- * Returns bytes or text from which to compute the checksum of `value`. It never throws, because tracing must not make a
- * command fail. An input or event may hold class instances, which `encodeValue` refuses.
+ * Returns bytes or text from which to compute the checksum of `value`. Falls back to JSON, because an input or event
+ * may hold class instances, which `encodeValue` refuses. Never throws, because tracing must not make a command fail.
  */
 function comparable(value: unknown): Uint8Array | string {
   try {

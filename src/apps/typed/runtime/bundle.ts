@@ -2,8 +2,9 @@
  * How workers bundle and load a typed state machine.
  *
  * The results of a typed machine depend on the user's code, and also on the typed runtime in this package. All workers
- * must switch to a new runtime at the same log entry. So the last line of a bundle names the version of the runtime. A
- * newer package makes a different bundle from the same source, and an ordinary deploy then performs the switch.
+ * must therefore switch to a new runtime at the same log entry. To achieve this, the last line of a bundle names the
+ * runtime version. A package with a newer runtime thus makes a different bundle from the same source, and the switch
+ * happens like any other deploy.
  */
 
 import type { MachineRuntime } from '../../../node/machine/code.ts';
@@ -12,15 +13,15 @@ import { outcomesOf, probesFor } from '../format/probes.ts';
 import { whileLoading } from './determinism.ts';
 
 /**
- * The version of the behaviour of src/apps/typed, including its named logs. Raise it whenever the same log entries
- * could give other results, another digest or another snapshot. test/golden/machines has a recorded history to check
- * this.
+ * The version of the behaviour of src/apps/typed, including the named logs of typed machines. Increment it with any
+ * change that could make the same log entries produce different results, a different digest or a different snapshot.
+ * The recorded history in test/golden/machines helps to detect such changes.
  */
 export const RUNTIME_VERSION = 4;
 /**
- * The oldest runtime version whose bundles still run. They must behave as they always did, so every later change of
- * behaviour must be conditional on `Parts.runtime`. This number must not exceed the runtime version of the last
- * release, or clusters of that release could not be upgraded.
+ * The oldest runtime version whose bundles this package can run. Old bundles must behave as they always did, so every
+ * later change of behaviour must be conditional on the bundle's version (`Parts.runtime`). This number must not exceed
+ * the runtime version of the last release, or clusters of that release could not be upgraded.
  */
 export const OLDEST_RUNTIME_VERSION = 4;
 
@@ -35,12 +36,12 @@ let loaded = RUNTIME_VERSION;
  */
 export const loadedVersion = (): number => loaded;
 
-/** Throws unless this package supports that version of the runtime. `what` is the beginning of the error message. */
+/** Throws unless this package supports `version` of the runtime. `what` is the beginning of the error message. */
 export function checkRuntime(version: number, what: string): void {
   if (version >= OLDEST_RUNTIME_VERSION && version <= RUNTIME_VERSION) return;
-  const known = `this scriptorium has versions ${OLDEST_RUNTIME_VERSION} to ${RUNTIME_VERSION}`;
+  const known = `this release of scriptorium supports versions ${OLDEST_RUNTIME_VERSION} to ${RUNTIME_VERSION}`;
   throw new Error(
-    `${what} version ${version} of the typed runtime, and ${known}; run a release that has that version, and skip no release in an upgrade`,
+    `${what} version ${version} of the typed runtime, but ${known}; run a release that supports version ${version}, and do not skip releases when you upgrade`,
   );
 }
 

@@ -21,13 +21,13 @@ const FLUSH_LAGS = 'records of named logs wait to be packed; slow down and retry
 
 const MAX_OUTCOME_BYTES = 1024 * 1024;
 /**
- * Once the outcomes of an entry exceed this size, its remaining calls are deferred. The entry's result then stays below
- * `MAX_RESULT_BYTES`, even with one more outcome of the largest size, all error messages, and the deferred outcomes.
+ * Once the outcomes of an entry exceed this size, its remaining calls are deferred instead of run. The size leaves room
+ * below `MAX_RESULT_BYTES` for one more outcome of the largest size, all error messages, and the `DEFERRED` outcomes.
  */
 const ENOUGH_RESULT_BYTES = 2.5 * 1024 * 1024;
 /**
- * Limits the error messages of one entry. They are counted apart from other outcomes, because their length may differ
- * between workers, and so must not decide which calls run.
+ * Limits the total size of the error messages of one entry. These do not count towards `ENOUGH_RESULT_BYTES`. Their
+ * length may differ between workers, and all workers must defer the same calls.
  */
 const MAX_MESSAGE_BYTES = 256 * 1024;
 /** Replaces the error messages beyond `MAX_MESSAGE_BYTES`. */
@@ -133,8 +133,8 @@ export class Commands {
     if (keys.isFull)
       return overloaded('no more idempotency keys can be remembered; retry later, or raise idempotency.maxKeys');
     const outcome = this.#attempt(call, entry);
-    // Only results and refusals are remembered. After any other outcome the call may be retried, perhaps with fixed
-    // code.
+    // Remember only results and refusals. After any other outcome, the client may retry with the same key, for example
+    // after a bug in the handler has been fixed.
     if (outcome.status === OUTCOME.returned || outcome.status === OUTCOME.refused)
       keys.remember(call, outcome, entry.timestampMillis);
     return outcome;
@@ -171,10 +171,11 @@ export class Commands {
         } catch (error) {
           throw isTimer && !isRehearsal ? error : new Ended(outcomeOfThrown(error, name, MAX_OUTCOME_BYTES));
         }
-        // Undo a command that emits events while flushing lags. A timer never fails here, because none fires meanwhile.
+        // Undo a command that emits events while too many records are unflushed. Timers do not fire in that state, so
+        // this check never fails a timer.
         if (events.mustWait) throw new Ended(overloaded(FLUSH_LAGS));
-        // A timer's result is dropped, so its size must not fail the timer: `state.free.add(seat)` returns the whole
-        // Set.
+        // Discard a timer's result, so that it cannot exceed the size limit. A handler can return a large value by
+        // accident: `state.free.add(seat)` returns the whole Set.
         return returned(isTimer && !(result instanceof Promise) ? undefined : result, MAX_OUTCOME_BYTES);
       };
       if (isRehearsal) throw new Ended(store.rehearse(change));
@@ -182,8 +183,8 @@ export class Commands {
     } catch (error) {
       timers.rollBack();
       events.discard();
-      // If the handler overflowed the stack, how many random numbers it drew depends on the host. Reseeding makes the
-      // numbers of later calls independent of that.
+      // If the handler overflowed the stack, workers with different stack sizes may have drawn different amounts of
+      // random numbers. Reseed, so that later calls get the same numbers on all workers.
       entry.reseed();
       throw error;
     } finally {
@@ -213,7 +214,8 @@ const outcomeOfUndone = (error: unknown, name: string): CallOutcome =>
   error instanceof Ended ? error.outcome : outcomeOfThrown(error, name, MAX_OUTCOME_BYTES);
 
 /**
- * Thrown to undo a transaction and deliver an outcome. It is not an Error: refusals are common, and stack traces slow.
+ * Thrown to undo a transaction and deliver an outcome. It does not extend Error, because refusals are common and
+ * capturing a stack trace is slow.
  */
 class Ended {
   readonly outcome: CallOutcome;

@@ -1,6 +1,7 @@
 /**
- * `defineMachine`, which validates the definition of a typed state machine and returns a factory for it. Defining a
- * machine installs no guards and freezes no built-ins, so an application can safely import its machine's module.
+ * `defineMachine`, which validates the definition of a typed state machine and returns a factory for it. A running
+ * machine patches and freezes JavaScript's built-ins. Merely defining a machine does not, so an application can safely
+ * import its machine's module.
  */
 import { types } from 'node:util';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -44,9 +45,9 @@ const BOUNDS = {
 const MAX_VERSION = 2 ** 31;
 
 /**
- * Makes a state machine of plain data and functions. Export it from a module of its own, import it in the application,
- * and give it to `startNode`.
- * @throws BAD_OPTION, with what is wrong in the definition.
+ * Defines a state machine whose state is plain data and whose commands and queries are functions. Export the result
+ * from a module of its own, import it in the application, and pass it to `startNode`.
+ * @throws BAD_OPTION if the definition is invalid. The message names the mistake.
  * @example
  * export default defineMachine({
  *   name: 'counter',
@@ -78,12 +79,13 @@ function check(given: unknown): CheckedDefinition {
     refuse('`name` must be 1 to 200 ASCII characters without spaces');
   checkInteger(version, '`version`', MAX_VERSION);
   if (settings !== null && !isSchema(settings))
-    refuse('`settings` must be a Standard Schema (of zod, valibot, arktype…); give the values to startNode');
+    refuse('`settings` must be a Standard Schema (zod, valibot, arktype…); pass the values themselves to `startNode`');
   checkFunction(state, '`state`', 'state: () => ({ count: 0 })');
   for (const [to, migration] of Object.entries(fieldsOf(migrations, '`migrations`'))) {
     if (!/^[1-9]\d*$/.test(to) || Number(to) < 2 || Number(to) > version)
       refuse(
-        `migrations.${to}: a key is the version that the migration leads to, from 2 up to \`version\` (${version})`,
+        `migrations.${to}: the key must be the version that the migration leads to, ` +
+          `from 2 up to \`version\` (${version})`,
       );
     checkFunction(migration, `migrations.${to}`, '(old) => ({ ...old, prices: new Map() })');
   }
@@ -92,7 +94,7 @@ function check(given: unknown): CheckedDefinition {
   const queries = handlersOf(fields.queries ?? (() => ({})), 'queries', 'query');
   const twice = Object.keys(timers).find((one) => one in commands);
   if (twice !== undefined)
-    refuse(`${twice} is in both \`timers\` and \`commands\`; a timer can run either, so keep one`);
+    refuse(`${twice} is in both \`timers\` and \`commands\`; remove one of the two (a timer can also run a command)`);
   const events = fields.events === undefined ? null : eventsOf(fields.events);
   return {
     name,
@@ -113,10 +115,12 @@ function eventsOf(given: unknown): EventSchemas {
   const events = fieldsOf(given, '`events`');
   for (const [name, schema] of Object.entries(events)) {
     if (!CALL_NAME.test(name)) refuse(`events.${name}: a name must be 1 to 200 ASCII characters without spaces`);
-    if (isTakenLogName(name)) refuse(`events.${name}: the client's \`logs.${name}\` is taken; choose another name`);
+    if (isTakenLogName(name))
+      refuse(`events.${name}: the name is reserved for the client's \`logs.${name}\`; choose another name`);
     if (schema !== 'bytes' && !isSchema(schema))
-      refuse(`events.${name} must be a Standard Schema (of zod, valibot, arktype…), or 'bytes'`);
-    if (Object(schema).async === true) refuse(`the schema of events.${name} is async; a state machine cannot wait`);
+      refuse(`events.${name} must be a Standard Schema (zod, valibot, arktype…) or 'bytes'`);
+    if (Object(schema).async === true)
+      refuse(`the schema of events.${name} is async, but a state machine cannot wait; use a synchronous schema`);
   }
   return Object.freeze(Object.assign(Object.create(null), events));
 }
@@ -132,8 +136,8 @@ function boundsOf(section: keyof typeof BOUNDS, given: unknown = {}): object {
 }
 
 /**
- * Calls the user's `commands`, `timers` or `queries` function with a builder, and validates the handlers that it
- * returns.
+ * Calls `make`, which is the definition's `commands`, `timers` or `queries` function, and validates the handlers that
+ * it returns. `builder` is the name that error messages use for the argument of `make`: `command` or `query`.
  */
 function handlersOf(make: unknown, section: string, builder: string): Handlers {
   const example = `${builder}(Schema, (state, input) => …)`;
@@ -148,13 +152,13 @@ function handlersOf(make: unknown, section: string, builder: string): Handlers {
   for (const [name, token] of Object.entries(fieldsOf(make(build), `what \`${section}\` returns`))) {
     const path = `${section}.${name}`;
     if (!CALL_NAME.test(name)) refuse(`${path}: a name must be 1 to 200 ASCII characters without spaces`);
-    if (name === 'then') refuse(`${path}: \`await\` would take the client for a promise; choose another name`);
-    const parts = built.get(token) ?? refuse(`${path} must be made by the builder: ${name}: ${example}`);
+    if (name === 'then') refuse(`${path}: \`await\` would mistake the client for a promise; choose another name`);
+    const parts = built.get(token) ?? refuse(`${path} must be made by the builder, as in ${name}: ${example}`);
     const run = parts.at(-1);
     checkFunction(run, `the handler of ${path}`, example);
     if (parts.length > 2 || (parts.length === 2 && !isSchema(parts[0])))
-      refuse(`${path}: before the handler comes one Standard Schema (of zod, valibot, arktype…), or nothing`);
-    if (parts.length === 1 && isSchema(run)) refuse(`${path} has a schema but no handler: ${example}`);
+      refuse(`${path}: the only argument allowed before the handler is one Standard Schema (zod, valibot, arktype…)`);
+    if (parts.length === 1 && isSchema(run)) refuse(`${path} has a schema but no handler; write ${example}`);
     const schema = parts.length === 2 ? (parts[0] as Handler['schema']) : null;
     if (schema !== null && 'async' in schema && schema.async === true)
       refuse(`the schema of ${path} is async; a state machine cannot wait, so make such checks before the call`);
@@ -168,7 +172,7 @@ const isSchema = (value: unknown): boolean => typeof Object(value)['~standard']?
 function fieldsOf(value: unknown, what: string, known?: readonly string[]): Record<string, unknown> {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) refuse(`${what} must be an object`);
   const unknown = known && Object.keys(value).find((key) => !known.includes(key));
-  if (unknown !== undefined) refuse(`${what} has no field \`${unknown}\`; it has ${known?.join(', ')}`);
+  if (unknown !== undefined) refuse(`${what} has no field \`${unknown}\`; the valid fields are ${known?.join(', ')}`);
   return value as Record<string, unknown>;
 }
 

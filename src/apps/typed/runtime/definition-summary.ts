@@ -1,10 +1,10 @@
 /**
- * Detects edits of a machine that need a new `version` and a migration, but are deployed under the old version.
- * Examples are a new nested field in `state()`, and a corrected migration that has already run. Such an edit would
- * silently never reach the live state, and no earlier state would be kept for a rollback.
+ * Detects edits of a typed machine that need a new `version` and a migration, but are deployed under the old version.
+ * Examples are adding a nested field to `state()`, and correcting a migration that has already run. Without this check,
+ * such an edit would silently have no effect on the live state, and no earlier state would be kept for a rollback.
  *
- * In the dry run of a deploy, the running code makes a summary of its definition, and the new code compares itself with
- * it.
+ * During the dry run of a deploy, the running code summarizes its definition, and the new code compares its own
+ * definition with that summary.
  */
 
 import { decodeSettings, encodeSettings } from '../../../base/machine-settings.ts';
@@ -16,15 +16,16 @@ import { type ConfiguredDefinition, configured } from './settings.ts';
 const MAX_SHAPE_FIELDS = 1000;
 const MAX_SHAPE_DEPTH = 16;
 /**
- * A larger kept state is not migrated again for the comparison, to stay far within the dry run's time and memory
- * limits.
+ * To detect an edited migration, the check runs the migrations again on the newest kept state. It skips a kept state
+ * larger than this, to stay well within the dry run's time and memory limits.
  */
 const MAX_KEPT_BYTES = 8 * 1024 * 1024;
 const OBJECT = 'an object';
 
 type Fields = Record<string, unknown>;
 /**
- * For an object, the shapes of its fields. For other values, the kind in words ("a Map"), or null if there is no value.
+ * The shape of a value. For a plain object, it maps each field to its shape. For `null` and `undefined`, it is null.
+ * For any other value, it names the type, such as "a Map".
  */
 type Shape = string | null | Map<string, Shape>;
 
@@ -47,7 +48,7 @@ export const summarizeDefinition = (definition: ConfiguredDefinition, parts: Par
   ...digestsOf(definition, parts),
 });
 
-/** Throws, with the remedy, if this code differs from the `old` code in a way that needs a migration. */
+/** Throws if `definition` differs from the `old` code in a way that needs a migration. The error names the remedy. */
 export function checkDefinitionSummary(definition: ConfiguredDefinition, parts: Parts, old: DefinitionSummary): void {
   try {
     compare(definition, parts, old);
@@ -57,9 +58,9 @@ export function checkDefinitionSummary(definition: ConfiguredDefinition, parts: 
 }
 
 /**
- * Whether the difference comes only from changed settings. A migration or `state()` that reads a setting gives another
- * result when the setting changes, and that must not block the deploy. So the new code is compared once more, this time
- * with the old settings.
+ * Returns true if the difference from the old code comes only from changed settings. A migration or `state()` that
+ * reads a setting gives a different result when the setting changes, and that must not block the deploy. So the new
+ * code is compared once more, this time with the old settings.
  */
 function isDueToSettings(definition: ConfiguredDefinition, parts: Parts, old: DefinitionSummary): boolean {
   const { settings } = definition.context;
@@ -87,7 +88,7 @@ function compare(definition: ConfiguredDefinition, parts: Parts, old: Definition
     if (before === digest || (before === old.defaults.get(path) && digest === defaults.get(path))) continue;
     const advice = `first run \`scriptorium rollback ${parts.kept.kept.at(-1)?.version}\``;
     throw new Error(
-      `the migration to version ${version} now gives another ${path}, but it has run already; to run it again, ${advice}; to keep the state, ${raise}`,
+      `the migration to version ${version} has run already, but its code now gives a different ${path}; to run it again, ${advice}; to keep the current state, ${raise}`,
     );
   }
   const shape = shapeOf(definition);
@@ -96,8 +97,8 @@ function compare(definition: ConfiguredDefinition, parts: Parts, old: Definition
 }
 
 /**
- * Describes the first change from the `old` shape to the new `shape` that the `live` state lacks; null if there is
- * none.
+ * Finds the first change between the `old` shape and the new `shape` that is not reflected in the `live` state. Returns
+ * a description of that change, or null if there is none.
  */
 function findMissed(live: unknown, old: Shape, shape: Shape, path: string): string | null {
   const was = old instanceof Map ? OBJECT : old;
@@ -149,7 +150,8 @@ function digestsOf(
 }
 
 /**
- * Digests each top-level field separately, because an edited migration may also return fields that were added later.
+ * Returns a digest for each top-level field. Fields are compared one by one, so that a migration may be edited to
+ * return an additional field without counting as changed.
  */
 function digestsByField(store: Store): Map<string, string> {
   const state = store.copy() as Fields;

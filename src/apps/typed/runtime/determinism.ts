@@ -32,7 +32,8 @@ let lastBundle: string | null = null;
 export async function whileLoading<Result>(bundle: string, load: () => Promise<Result>): Promise<Result> {
   installDeterminismGuards();
   Error.stackTraceLimit = MAX_FRAMES;
-  // `checkMachine` runs several instances of one bundle side by side, and they must share one `Temporal` polyfill.
+  // A new bundle must not inherit the previous bundle's `Temporal` polyfill. The polyfill stays if the same bundle is
+  // loaded again, because `checkMachine` runs several instances of one bundle side by side, and they must share it.
   if (bundle !== lastBundle) removePolyfill();
   lastBundle = bundle;
   // Freeze before any module loads, so that code sees the same globals in a fresh worker as after a deploy.
@@ -42,7 +43,7 @@ export async function whileLoading<Result>(bundle: string, load: () => Promise<R
     return await withinLoading(load);
   } catch (error) {
     if (isChangeOfFrozen(error))
-      error.message += ` (${placeOf(error)}); built-in objects are frozen in a state machine, so import what a polyfill exports instead of installing it`;
+      error.message += ` (${placeOf(error)}); built-in objects are frozen in a state machine, so a polyfill cannot install itself; import its exports instead`;
     throw error;
   }
 }
@@ -57,7 +58,7 @@ export function installDeterminismGuards(): void {
   guardDeferring();
   guardListening();
   disguiseDrafts();
-  // Called through the default export, because Deno 2.8 lacks the named export, and would fail to import the client.
+  // Use the default export. Deno 2.8 has no named export of this function, so importing the client would fail there.
   Module.syncBuiltinESMExports();
 }
 
@@ -76,7 +77,7 @@ function guardDeferring(): void {
     for (const name of ['setTimeout', 'setInterval', 'setImmediate']) guard(owner, name);
 }
 
-/** Forbids starting a server. A check of the module's imports would miss one that a library such as Express starts. */
+/** Forbids starting a server. Checking the module's imports is not enough: a library like Express may start one. */
 function guardListening(): void {
   const remedy = 'start the server in the application, and keep the state machine in a module of its own';
   forbid(net.Server.prototype, 'server', ['listen'], remedy, isCausedByUser);

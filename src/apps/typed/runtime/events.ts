@@ -27,11 +27,11 @@ interface Pending {
 }
 
 export class Events {
-  /** A checksum of all events ever emitted. Named logs have no digest, so this shows whether workers emit the same. */
+  /** A checksum of all events ever emitted. Named logs have no digest, so workers compare this to detect divergence. */
   checksum = 0;
   readonly #table: LogTable;
   readonly #schemas: EventSchemas | null;
-  /** Why one of the declared logs was not free for this machine to take; null if all were. This is not replicated. */
+  /** The error message if a declared log is already used for something else; otherwise null. Not replicated. */
   #conflict: string | null = null;
   readonly #pending = new SmallMap<string, Pending>();
   #bytes = 0;
@@ -70,7 +70,7 @@ export class Events {
 
   /**
    * Whether the running command must be refused, because it emits events while too many records wait to be flushed. The
-   * leader's throttle cannot prevent this: it sees the size of a command, but not the size of its events.
+   * leader's backpressure cannot prevent that case: it sees the size of a command, but not the size of its events.
    */
   get mustWait(): boolean {
     return this.#count > 0 && !this.#table.ledger.admitsCopies;
@@ -144,7 +144,8 @@ export class Events {
 const areBytes = (value: unknown): boolean => types.isUint8Array(value) || value instanceof Uint8Array;
 
 /**
- * Validates an event, and returns the form to store. A mismatch is a bug in the machine, so it is not INVALID_INPUT.
+ * Validates an event against its schema, and returns the value to store. A mismatch is a bug in the machine and not
+ * the client's fault, so this throws a TypeError instead of INVALID_INPUT.
  */
 function checked(log: string, schema: EventSchemas[string], event: unknown): unknown {
   if (schema === 'bytes') {

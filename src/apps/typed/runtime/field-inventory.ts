@@ -1,20 +1,23 @@
 /**
  * Detects misspelt field names in a migration. Reading a misspelt field throws nothing: it gives `undefined`, and
- * arithmetic turns that into `NaN`. So an inventory of the state before the migration is compared with one of the state
- * after it. An inventory lists fields by name alone, whatever their path, because a migration may move them.
+ * arithmetic turns that into `NaN`. To find such damage, migrations.ts compares inventories of the state before and
+ * after the migration. An inventory lists fields by name and ignores their paths, because a migration may move fields.
  */
 import { types } from 'node:util';
 import { type ContainerKind, stepTo } from '../values/kinds.ts';
 
-/** An object with more keys than this is taken for a dictionary, whose keys are data and not field names. */
+/** An object with more keys than this is treated as a dictionary, whose keys are data and not field names. */
 const MAX_FIELDS = 100;
-/** With this many distinct names, most must be data. The inventory then stops counting, and reports no lost fields. */
+/**
+ * If a state has this many distinct field names, most of them must really be dictionary keys. The inventory then stops
+ * counting, and reports no lost fields.
+ */
 const MAX_NAMES = 100_000;
 
 export class FieldInventory {
   /** Describes the first NaN, invalid Date or `undefined` key of a Map, with its path; null if there is none. */
   invalid: string | null = null;
-  /** The field names that have a value somewhere. The items of a container named `list` count under `list[]`. */
+  /** The field names that have a value somewhere. The items of a container named `list` are recorded as `list[]`. */
   readonly #filled = new Set<string>();
   /** The field names that are `undefined` somewhere, each with the first such path. */
   readonly #empty = new Map<string, string>();
@@ -30,7 +33,7 @@ export class FieldInventory {
   /**
    * Describes what this state seems to have lost in a migration, or returns null. `before` is the inventory from before
    * the migration, and `initial` is the inventory of the new code's `state()`. A field is suspicious if it is
-   * `undefined` everywhere, although it was not so before and is not so in `state()`.
+   * `undefined` everywhere in this state, unless the same was true before or `state()` also leaves it `undefined`.
    */
   findLoss(before: FieldInventory, initial: FieldInventory): string | null {
     const remedy = 'look for a misspelt field';
@@ -83,7 +86,7 @@ export class FieldInventory {
     else if (!this.#empty.has(name)) this.#empty.set(name, this.#path);
   }
 
-  /** Visits the entries of a container. All count under `name`; if `name` is null, each counts under its own key. */
+  /** Visits the entries of a container, and records them all as `name`. If `name` is null, uses each entry's key. */
   #visitAll(kind: ContainerKind, entries: Iterable<[unknown, unknown]>, name: string | null): void {
     for (const [key, value] of entries) {
       this.#steps.push([kind, key]);

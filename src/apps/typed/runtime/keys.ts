@@ -3,8 +3,8 @@
  * forgotten early: when the table is full, calls with new keys are refused.
  *
  * Keys are stored as records in a few large buffers, which cost the garbage collector nothing. The timestamp of a
- * record is its expiry time, so new code with a shorter `keepMillis` does not shorten the life of existing keys. A
- * record has:
+ * record is its expiry time, not its creation time. So deploying code with a shorter `keepMillis` does not shorten the
+ * life of existing keys. A record has:
  *
  *   the key:             `u16 length` and UTF-8
  *   the command's name:  `u8 length` and ASCII
@@ -22,19 +22,26 @@ import { hashOfKey } from '../values/hash.ts';
 import { decodeValue, encodeValue } from '../values/index.ts';
 import { copyBytes, utf8At, utf8Length, writeUtf8 } from '../values/text.ts';
 
-/** Inputs up to this size are stored whole. That is far cheaper than hashing them, and few calls are ever repeated. */
+/**
+ * A call's input is remembered in order to detect a key that is reused with different input. Inputs up to this size are
+ * stored whole, which is far cheaper than hashing them. They are hashed only when a key recurs, which is rare.
+ */
 const MAX_KEPT_INPUT_BYTES = 160;
 const HASHED = 255;
 const FINGERPRINT_BYTES = 16;
 const OUTCOME_BYTES_PER_KEY = 256;
-/** The smallest byte limit for all outcomes, so that a small `maxKeys` still leaves space for large outcomes. */
+/**
+ * All outcomes together may take `maxKeys * OUTCOME_BYTES_PER_KEY` bytes, but at least this many. So a small `maxKeys`
+ * still leaves space for large outcomes.
+ */
 const MIN_OUTCOME_BYTES = 16 * 1024 * 1024;
 /** Limits how many expired keys one call removes, so that the first call after a long pause is not slow. */
 const MAX_FORGOTTEN_AT_ONCE = 256;
 const ALL = Number.POSITIVE_INFINITY;
 
 /**
- * Hashes an input. The order of properties is ignored, because two processes may build the same input in another order.
+ * Hashes an input. The order of properties is ignored, because two processes may build the same input with its
+ * properties in different orders.
  */
 const fingerprintOf = (input: Uint8Array): Buffer =>
   hash('sha256', normalized(input), 'buffer').subarray(0, FINGERPRINT_BYTES);
@@ -43,7 +50,7 @@ function normalized(input: Uint8Array): Uint8Array {
   try {
     return encodeValue(sorted(decodeValue(input)));
   } catch {
-    return input; // The input is malformed. The call will fail when it is decoded, and report that.
+    return input; // The input is malformed. The call itself will report that error when it decodes the input.
   }
 }
 
@@ -80,8 +87,8 @@ export class IdempotencyKeys {
   }
 
   /**
-   * Returns the outcome of the first call with this key. Returns 'other' if that call had another name or input, and
-   * null if the key is unknown.
+   * Returns the outcome of the first call with this key. Returns 'other' if that call had a different command name or
+   * input, and null if the key is unknown.
    */
   recall({ name, key, input }: Call): CallOutcome | 'other' | null {
     const index = this.#byKey.get(key);

@@ -4,7 +4,8 @@
  * A worker knows only the byte-level `StateMachine` interface. `TypedMachine` implements that interface on top of the
  * user's definition, and runs in the worker's state machine thread. It decodes each command or query (format/calls.ts),
  * runs the user's handlers under the determinism guards, and encodes their outcomes. Every typed machine also contains
- * named logs for its events. Commands and queries of a kind below `FIRST_TYPED_KIND` are passed on to those logs.
+ * named logs for its events. The first byte of a command or query is its kind. If the kind is below `FIRST_TYPED_KIND`,
+ * the command or query is passed on to the named logs.
  *
  * The other files of this folder:
  * - parts.ts holds all replicated state, and writes and restores snapshots.
@@ -13,9 +14,13 @@
  * - probes.ts, definition-summary.ts and field-inventory.ts check new code in the dry run of a deploy.
  * - define-machine.ts, settings.ts, origin.ts, bundle.ts and determinism.ts define, configure and load a machine.
  *
- * Nearby folders: ../values stores the user's state, ../timers the timers, and ../rollback the states from before
- * migrations. ../guards hides the host from the user's code. ../server has the services in the worker's main thread,
- * ../client the client, and ../format what all of them share.
+ * Nearby folders:
+ * - ../values stores the user's state, and ../timers stores the timers.
+ * - ../rollback keeps the states from before migrations.
+ * - ../guards keeps the user's code deterministic, for example by hiding the host's clock and time zone.
+ * - ../server has the services that run in the worker's main thread.
+ * - ../client has the client.
+ * - ../format has the encodings that all these folders share.
  */
 
 import type { MachineSettings } from '../../../base/machine-settings.ts';
@@ -109,14 +114,17 @@ export class TypedMachine implements BuiltInStateMachine {
     });
   }
 
-  /** Called when the log opens a data blob. Stored bundles fix the name of this method; see `BuiltInStateMachine`. */
+  /**
+   * Called when a new data blob is opened for out-of-line values. "Pack" is the former word for a data blob. The method
+   * cannot be renamed, because stored bundles use this name (see built-in-contract.ts).
+   */
   packOpened(dataBlob: number, entry: EntryContext): void {
     this.#parts.logs.dataBlobOpened(dataBlob, entry);
   }
 
   /**
    * A restore from an archive may put the cluster on hold: nothing expires and no timer fires until an operator
-   * releases it. Only the named logs store that flag, so that one release ends the hold for both logs and timers.
+   * releases the hold. Only the named logs store whether the cluster is held, so one release covers logs and timers.
    */
   clusterRestored(mark: RestoreMark, entry: EntryContext): void {
     this.#parts.logs.clusterRestored(mark, entry);
@@ -168,7 +176,7 @@ export class TypedMachine implements BuiltInStateMachine {
     switch (query[0]) {
       case TYPED_QUERY.query: {
         const [call, ...others] = decodeCalls(query);
-        if (call === undefined || others.length > 0) throw new Error('a query has one call');
+        if (call === undefined || others.length > 0) throw new Error('a query must contain exactly one call');
         return [answerQuery(this.#definition, this.#parts, call)];
       }
       case TYPED_QUERY.rollback:
@@ -204,8 +212,8 @@ export class TypedMachine implements BuiltInStateMachine {
 }
 
 /**
- * Runs a command or query of the named logs. They throw only for bytes that they cannot decode. Such bytes were most
- * likely meant for another kind of state machine, so the error is reworded to say that.
+ * Runs a command or query of the named logs. The named logs throw only for bytes that they cannot decode. Such bytes
+ * were most likely meant for another kind of state machine, so the error is reworded to say that.
  */
 function runInNamedLogs<Result>(what: string, run: () => Result): Result {
   try {

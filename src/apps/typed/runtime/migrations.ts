@@ -1,7 +1,7 @@
 /**
- * Converts a state that other code has written into the shape that this code expects: it runs the missing migrations,
- * and adds new top-level fields. It also looks for signs of a mistake in a migration, such as a misspelt field. The dry
- * run of a deploy refuses code that shows such a sign.
+ * Converts a state that earlier code has written into the shape that the current code expects: it runs the migrations
+ * that have not run yet, and adds new top-level fields. It also looks for signs of a mistake in a migration, such as a
+ * misspelt field. The dry run of a deploy refuses code that shows such a sign.
  */
 import { Store } from '../values/index.ts';
 import { type ContainerKind, kindOf, sizeOf } from '../values/kinds.ts';
@@ -21,11 +21,11 @@ const CONTAINERS: Readonly<Record<string, string>> = {
   set: 'a Set',
 };
 
-/** A state that other code has written, with the version and fields that this other code declared. */
+/** A state that earlier code has written, with the version and the fields that the earlier code declared. */
 interface Inherited {
   readonly store: Store;
   readonly version: number;
-  /** The top-level fields of the old `state()`. They distinguish a new field from one that a command has deleted. */
+  /** The top-level fields of the old `state()`. They distinguish a new field from a field that a command deleted. */
   readonly fields: readonly string[];
 }
 
@@ -43,8 +43,8 @@ export const fieldsOf = (store: Store): string[] =>
   store.view((state) => (Symbol.iterator in (state as object) ? [] : Object.keys(state as object)));
 
 /**
- * Runs the missing migrations, and gives new top-level fields their defaults. `declared` lists the fields of this
- * code's `state()`. Throws if a migration is missing or fails.
+ * Runs the migrations that have not run yet, and gives new top-level fields their defaults. `declared` lists the fields
+ * of the current code's `state()`. Throws if a needed migration is not defined, or fails.
  */
 export function adopt(old: Inherited, definition: ConfiguredDefinition, declared: readonly string[]): Adopted {
   const known = new Set(old.fields);
@@ -81,8 +81,9 @@ function migrate(old: Inherited, { version, migrations, context }: ConfiguredDef
     if (declared === undefined) throw new Error(`the state has version ${from}, and migrations.${to} is missing`);
     const migration: Migration = (before) => declared(before, context as never);
     steps.push(migration);
-    // Each migration gets a fresh copy from the store. If the previous result held one object in two places, the next
-    // migration finds two objects, as it would in a separate deploy. The first run can use the copy made above.
+    // Each migration gets a fresh copy of the state from the store, so that it sees the same input as in a separate
+    // deploy. For example, an object that the previous migration put in two places becomes two objects. The first run
+    // of the first migration can use `state`, which is already a fresh copy.
     const unused = to === from + 1 ? [state] : [];
     ({ state, store } = made(`the migration to version ${to}`, () =>
       migration((unused.pop() ?? store.copy()) as never),
@@ -99,7 +100,7 @@ function migrate(old: Inherited, { version, migrations, context }: ConfiguredDef
   return { store, misfit: slip && `after the migration to version ${version}, ${slip}` };
 }
 
-/** Returns what this code's migrations make of the `old` state, or null if a migration is missing or fails. */
+/** Returns the result of running the migrations on the `old` state, or null if a migration is missing or fails. */
 export function migratedAgain(old: Inherited, definition: ConfiguredDefinition): Store | null {
   try {
     return migrate(old, definition, {}).store;
@@ -119,9 +120,10 @@ const emptyFieldsOf = (state: Fields): string[] =>
   );
 
 /**
- * Describes a read of a top-level field that the old state lacks, or returns null. A misspelt `new Map(old.acounts)`
- * gives an empty Map, which looks like one that was cleared on purpose. To tell the two apart, the migrations run once
- * more on a proxy that records reads. The real run gets no proxy, because some code cannot handle one.
+ * Checks whether a migration reads a top-level field that the old state does not have. Returns a message if so, and
+ * otherwise null. A misspelt `new Map(old.acounts)` gives an empty Map, which looks like a Map that was cleared on
+ * purpose. To tell the two apart, the migrations run again on a proxy that records reads. The real run does not use a
+ * proxy, because some code cannot handle proxies.
  */
 function findMisread(old: Store, steps: readonly Migration[]): string | null {
   let absent: string | undefined;
@@ -146,8 +148,8 @@ const containerOf = (value: unknown): string | undefined =>
   typeof value === 'object' && value !== null ? CONTAINERS[kindOf(value)] : undefined;
 
 /**
- * Describes a place where `value` has another kind of container than the `initial` state, or returns null. Only
- * containers are compared, because a field that begins as null or as a string may well become something else.
+ * Describes a place where `value` has a different kind of container than the `initial` state, or returns null. Only
+ * containers are compared, because a field that begins as null or as a string may legitimately change its type.
  */
 function findOtherKind(value: unknown, initial: unknown, path: string): string | null {
   const found = containerOf(value);
@@ -163,8 +165,8 @@ function findOtherKind(value: unknown, initial: unknown, path: string): string |
 }
 
 /**
- * Describes a top-level field that the migration has lost or invented, or returns null. Deeper levels cannot be
- * checked, because there keys are often data.
+ * Describes a top-level field that the migration has lost or invented, or returns null. Nested objects cannot be
+ * checked in this way, because their keys are often data and not field names.
  */
 function findOtherField(state: Fields, defaults: Fields, old: Store): string | null {
   const declared = Object.keys(defaults);
@@ -178,7 +180,8 @@ function findOtherField(state: Fields, defaults: Fields, old: Store): string | n
 }
 
 /**
- * Builds a store from the state that `make` returns. `make` runs twice if a library in it uses the clock or randomness.
+ * Builds a store from the state that `make` returns. If a library that `make` calls uses the clock or randomness,
+ * `make` runs again, to check that its result does not depend on them.
  */
 function made(what: string, make: () => unknown): { state: Fields; store: Store } {
   const run = () => {

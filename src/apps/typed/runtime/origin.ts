@@ -1,7 +1,7 @@
 /**
- * Remembers which module has defined a state machine. An application imports its machine and gives the value to
- * `startNode`, but workers load modules, so the value must lead back to its file. The stack at the call of
- * `defineMachine` names that file.
+ * Remembers which module has defined a state machine. An application imports its machine and passes that object to
+ * `startNode`. But a worker loads a machine from a file, so `startNode` must be able to find the file from the object.
+ * The call stack of `defineMachine` reveals that file.
  */
 import { statSync } from 'node:fs';
 import { isAbsolute } from 'node:path';
@@ -16,7 +16,7 @@ export interface Origin {
    * file.
    */
   readonly path: string;
-  /** The `stampOf` the file when `defineMachine` was called. It shows whether the file has been edited since. */
+  /** The file's stamp (see `stampOf`) when `defineMachine` was called. It shows whether the file was edited since. */
   readonly stamp: string;
   /** The `line:column` of each call in that file that has defined a machine. The set grows while the module runs. */
   readonly calls: ReadonlySet<string>;
@@ -25,7 +25,7 @@ export interface Origin {
 /** The newest origin for each path. A test runner may run a module several times, which repeats the same calls. */
 const origins = new Map<string, Origin & { readonly calls: Set<string> }>();
 
-/** Attaches to `machine` the origin of the running call of `define`, which is `defineMachine`. */
+/** Records on `machine` which module is defining it. `define` is `defineMachine`, which must be on the call stack. */
 export function markOrigin<Machine extends object>(machine: Machine, define: (given: never) => unknown): Machine {
   const site = siteOfModule(stackBelow(define));
   const path = pathOf(site) ?? '';
@@ -51,15 +51,15 @@ export function stampOf(path: string): string {
 }
 
 /**
- * Finds the stack frame of the module that defines the machine. From the inside out, the stack has helper functions,
- * the top level of the module, and then its loader: Node.js, or a test runner in `node_modules`. So the module is the
- * outermost of the user's files before the first frame of Node.js.
+ * Finds the stack frame of the module that defines the machine. From the innermost frame outwards, the stack has helper
+ * functions, the top level of the module, and then its loader: Node.js, or a test runner in `node_modules`. So the
+ * wanted frame is the outermost one that comes before the first frame of Node.js and is not in `node_modules`.
  */
 function siteOfModule(stack: readonly NodeJS.CallSite[]): NodeJS.CallSite | undefined {
   const end = stack.findIndex((site) => site.isAsync() || site.getFileName()?.startsWith('node:'));
   const inFiles = stack.slice(0, end < 0 ? undefined : end).filter((site) => pathOf(site) !== null);
   const ofUser = inFiles.findLast((site) => !pathOf(site)?.includes('/node_modules/'));
-  // A machine may also come from an installed package. The top level of a module has no function name.
+  // If the machine comes from an installed package, take the first frame without a function name: a module's top level.
   return ofUser ?? inFiles.find((site) => !site.getFunctionName());
 }
 

@@ -15,7 +15,7 @@ const MAX_ISSUES = 20;
 const FROZEN_HINT =
   '; if a name like "constructor" has led to a built-in object, which is frozen, keep such names in a Map';
 
-/** An error by which the runtime, and not the user's handler, ends a call: for example for invalid input. */
+/** Thrown when the runtime itself, rather than the user's handler, fails a call, for example for invalid input. */
 export class Rejection extends Error {
   readonly outcome: CallOutcome;
 
@@ -57,7 +57,8 @@ export function verdictOf(schema: NonNullable<Handler['schema']>, name: string, 
   const refusal = refusalSince(refusals);
   if (refusal !== null) throw refusal;
   if (!isPromise) return result;
-  // zod also returns a promise when a check has thrown. Its own method `safeParse` lets that error through.
+  // zod returns a promise not only for an async schema, but also when a check has thrown. To tell the two apart, run
+  // zod's synchronous `safeParse`, which rethrows the check's error.
   try {
     if (standard.vendor === 'zod') (schema as { safeParse?(value: unknown): unknown }).safeParse?.(value);
   } catch (error) {
@@ -92,7 +93,7 @@ export function outcomeOfThrown(thrown: unknown, name: string, maxBytes: number)
 export function describeThrown(thrown: unknown): string {
   const text = textOf(thrown).slice(0, MAX_ERROR_CHARACTERS);
   try {
-    // A stack overflow gets no line, because the place where it happens depends on the host.
+    // Report no file and line for a stack overflow, because where the stack overflows depends on the host.
     if (!(types.isNativeError(thrown) || thrown instanceof DOMException) || text.includes('Maximum call stack'))
       return text;
     const place = placeOf(thrown);
@@ -104,7 +105,8 @@ export function describeThrown(thrown: unknown): string {
 }
 
 /**
- * Whether `value` is a promise. If so, its rejection is silenced: nobody will await it, and it must not end the thread.
+ * Whether `value` is a promise. If so, this also silences its rejection. The promise will never be awaited, and an
+ * unhandled rejection would end the thread.
  */
 export function isAbandoned(value: unknown): value is Promise<unknown> {
   if (typeof value !== 'object' || !(value instanceof Promise)) return false;

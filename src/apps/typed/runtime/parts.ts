@@ -34,9 +34,9 @@ export class Parts {
   readonly keys: IdempotencyKeys;
   readonly kept: KeptStates;
   store: Store;
-  /** Why the restored state does not suit this code, so that a deploy must be refused; or null. Not replicated. */
+  /** The reason why the restored state does not fit this code, or null. If set, a deploy is refused. Not replicated. */
   misfit: string | null = null;
-  /** The runtime version that the machine's bundle names. It selects behaviour and formats; see bundle.ts. */
+  /** The runtime version for which the machine was bundled (bundle.ts). It selects behaviour and formats. */
   readonly runtime = loadedVersion();
   readonly #fields: readonly string[];
   readonly #definition: ConfiguredDefinition;
@@ -79,11 +79,12 @@ export class Parts {
 
   /**
    * Restores a snapshot. A state of a lower version than this code's is migrated, and a state of a higher version is
-   * rolled back. Throws, with the remedy, if this code cannot take over the state.
+   * rolled back. If this code cannot take over the state, throws an error that names the remedy.
    */
   restore(pieces: Iterable<Uint8Array>, change?: CodeChange): void {
     const iterator = pieces[Symbol.iterator]();
-    // This iterator has no `return` method, so a loop that stops early cannot close the pieces for the next part.
+    // A `for…of` loop that stops early closes its iterator by calling `return`. This wrapper has no `return`, so one
+    // part cannot close `pieces` before the following parts have read theirs.
     const rest = { [Symbol.iterator]: () => ({ next: () => iterator.next() }) };
     const next = (): Uint8Array => {
       const { done, value } = iterator.next();
@@ -99,7 +100,8 @@ export class Parts {
     this.logs.restore(rest);
     this.events.declare();
     const past = version > this.#definition.version ? rollbackTargetOf(this.#definition, version, this.kept) : null;
-    // In a rollback, skip the newer state without building it. The faulty code may have filled the memory with it.
+    // In a rollback, skip the pieces of the newer state instead of restoring it. The code that is being rolled back may
+    // have made that state too large for the memory.
     if (past !== null) for (const _ of rest);
     const found = past ?? { store: Store.restore(rest), version, fields };
     if (version < this.#definition.version) this.kept.keep(found, change?.from ?? null);

@@ -1,7 +1,7 @@
 /**
- * Answers probes inside the state machine. A probe is a query that runs one handler and undoes its changes. The dry run
- * of a deploy sends probes to copies of the old and the new machine, never to the live one. format/probes.ts chooses
- * them.
+ * Answers dry-run probes inside the state machine. A probe is a query that runs one handler and undoes its changes. The
+ * dry run of a deploy sends probes to copies of the old and the new machine, never to the live machine.
+ * format/probes.ts chooses which probes to send.
  */
 import { Entry } from '../../../node/machine/entry.ts';
 import { type CallOutcome, OUTCOME } from '../format/calls.ts';

@@ -13,7 +13,7 @@ import { outcomeOf, outcomeOfThrown, returned, validated } from './outcomes.ts';
 import type { Parts } from './parts.ts';
 import type { ConfiguredDefinition } from './settings.ts';
 
-/** The largest answer. It leaves space in a result for the status, the length and the header of a watch reply. */
+/** The maximum size of an answer. It leaves room for the status, the length and the header of a reply to `watch`. */
 const MAX_ANSWER_BYTES = MAX_RESULT_BYTES - 1024;
 
 const ANSWERS = {
@@ -48,22 +48,22 @@ function runQuery({ queries, context }: ConfiguredDefinition, { store }: Parts, 
   }
 }
 
-/** Throws if this code could not run one of the pending timers. The dry run of a deploy calls this. */
+/** Throws if `definition` could not run one of the pending timers. The dry run of a deploy calls this. */
 export function checkTimers(definition: ConfiguredDefinition, { timers }: Parts): void {
   for (const { command, input } of timers.pending()) {
     try {
       checkInput(timerHandler(definition, command), command, input);
     } catch (error) {
       const remedy =
-        'keep its handler and schema until such timers have fired, or `timers drop` has removed those that failed';
+        'keep its handler and schema until such timers have fired, or remove the failed ones with `timers drop`';
       throw new Error(`a pending timer could not run (${(error as Error).message}); ${remedy}`);
     }
   }
 }
 
 /**
- * Throws if the input does not match its schema. A schema that uses the clock or randomness cannot run outside a log
- * entry, so its input is accepted unchecked.
+ * Throws if the input does not match the handler's schema. The clock and randomness are available only while a log
+ * entry is applied, and using them here throws. If the schema failed for that reason, the input is accepted unchecked.
  */
 function checkInput(handler: Handler, name: string, input: Uint8Array): void {
   const refusals = refusalCount();

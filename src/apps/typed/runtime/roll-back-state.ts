@@ -33,10 +33,13 @@ const MAX_LISTED_BYTES = 1.5 * 1024 * 1024;
 const CALL_BYTES = 160;
 const COMPARED = ['input', 'result', 'events', 'timers'] as const;
 
-/** The fate of one call. `why` never quotes an error: reports are replicated, and error texts vary with Node.js. */
+/**
+ * The fate of one call. `why` never quotes an error, because the report must be the same on all workers, and error
+ * texts vary with the version of Node.js.
+ */
 type Verdict = Pick<RollbackGroup, 'fate' | 'why'>;
 
-/** Takes the kept state of this code's version out of `kept`. Throws, with the remedy, if there is none. */
+/** Removes from `kept` the state that has this code's version, and returns it. Throws if there is no such state. */
 export function rollbackTargetOf({ version }: ConfiguredDefinition, from: number, kept: KeptStates): RollbackTarget {
   const past = kept.take(version);
   if (past !== null) return past;
@@ -87,13 +90,13 @@ export const describeKept = ({ version }: ConfiguredDefinition, { kept, last }: 
   outcomeOf(OUTCOME.returned, { version, kept, last } satisfies RollbackAnswer);
 
 /**
- * Throws if taking over the state has rolled back calls. The dry run of an ordinary deploy calls this, so that a worker
- * that is started with outdated code cannot undo what clients have done.
+ * Throws if loading the state with this code has caused a rollback that affects any calls. The dry run of an ordinary
+ * deploy calls this, so that a worker that is started with outdated code cannot undo what clients have done.
  */
 export function checkNothingUndone({ fresh }: KeptStates): void {
   if (fresh === null || fresh.groups.length === 0) return;
   throw new Error(
-    `the state has version ${fresh.from}, and this code has version ${fresh.to}; commands have followed the migration, so go back with \`scriptorium rollback ${fresh.to}\``,
+    `the state has version ${fresh.from}, but this code has version ${fresh.to}, and commands have run since the migration; to go back, run \`scriptorium rollback ${fresh.to}\``,
   );
 }
 
@@ -117,7 +120,8 @@ function replay(definition: ConfiguredDefinition, store: Store, run: Run): Verdi
   const entry = new Entry(run.index, 0, run.timestampMillis);
   entry.seed = run.seeds[0] ?? 0;
   const trace = new Trace(entry);
-  // `after` and `emit` have no effect in a replay. They only move the random seed to where the original run had it.
+  // `after` and `emit` have no effect in a replay. But in the original run, their schemas may have drawn random
+  // numbers. So `skip` sets the random seed to the value that was recorded after the original call.
   const skip = (): void => {
     entry.seed = run.seeds[trace.seeds.length] ?? entry.seed;
   };

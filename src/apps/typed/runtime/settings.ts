@@ -1,8 +1,8 @@
 /**
  * Checks the settings of a typed state machine against its schema.
  *
- * The log records the settings as they were given. Each thread that loads the code runs the schema on them again, so
- * the defaults and conversions of a schema are code like any other, and a replay comes to the same values.
+ * The log records the settings as the user gave them, without the schema's defaults and conversions. Each thread that
+ * loads the code runs the schema on them again. The schema is part of the code, so a replay gets the same values.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -44,8 +44,10 @@ export function checkSettings({ name, settings: schema }: CheckedDefinition, giv
 }
 
 /**
- * Returns the path of a field that the schema has stripped. Most schemas strip unknown fields silently. A misspelt name
- * would then leave a default in force, and `{ ...process.env }` would write the whole environment to the log.
+ * Returns the path of a field that is in `given` but not in the schema's output `kept`, or null if there is none.
+ *
+ * Most schemas strip unknown fields silently, which would hide two mistakes. A misspelt name would leave the default in
+ * force. And `{ ...process.env }` would write the whole environment to the log, which records the settings as given.
  */
 function findDropped(given: unknown, kept: unknown, path: string): string | null {
   const areArrays = Array.isArray(given) && Array.isArray(kept) && given.length === kept.length;

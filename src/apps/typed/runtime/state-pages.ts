@@ -1,7 +1,7 @@
 /**
- * Answers the `state` query, which shows one page of the user's state to an operator. Large values are cut short, so
- * that the answer has a bounded size. The code reads the store's nodes (values/nodes.ts) directly, because the draft of
- * an object can only list all of its keys at once.
+ * Answers the `state` query, which shows one page of the user's state to an operator. Large values are truncated, so
+ * that the answer has a bounded size. The code reads the store's nodes (values/nodes.ts) directly. A draft would not
+ * do: it can list an object's keys only all together, not one page at a time.
  */
 import { type CallOutcome, OUTCOME } from '../format/calls.ts';
 import type { CheckedDefinition } from '../format/definition.ts';
@@ -13,8 +13,8 @@ import { outcomeOf } from './outcomes.ts';
 import type { Parts } from './parts.ts';
 
 /**
- * The size of a page is estimated as a weight: 1 for each character or byte, plus this much for each value. Since
- * nested containers add weight too, an entry is cut short before it reaches the encoder's limit of depth.
+ * The size of a page is estimated as a weight: 1 for each character or byte, plus this much for each value. Each level
+ * of nesting adds weight too, so a deeply nested entry is truncated before it reaches the encoder's depth limit.
  */
 const VALUE_WEIGHT = 20;
 /** One entry of a page is cut short at this weight. */

@@ -1,5 +1,5 @@
 /**
- * The worker's service that shows, in the status, which typed state machine runs and how many calls each command got.
+ * A service that adds to a worker's status which typed state machine is running, and how often each command was called.
  */
 import { formatCount } from '../../../base/format.ts';
 import type { ServiceStatus } from '../../../net/status/services.ts';

@@ -1,7 +1,8 @@
 /**
- * Two services that run in a worker's main thread, beside a typed state machine. `queriesService` answers watched
- * queries, by holding a request until its answer changes. `timersService` lets the leader propose a log entry when a
- * timer is due. After applying entries, the state machine sends each service a report, which arrives in `applied`.
+ * Two services that run in a worker's main thread, beside a typed state machine. `queriesService` serves clients that
+ * watch a query: it delays its reply until the query's answer changes. `timersService` makes the leader propose a log
+ * entry when a timer is due. After applying entries, the state machine sends each service a report, which the service
+ * receives in its hook `applied`.
  */
 
 import { createHash } from 'node:crypto';
@@ -17,18 +18,18 @@ import { FIRE_TIMERS, FIRED } from '../timers/format.ts';
 import { type TimersReport, type TimersStatus, timersStatus, updateTimersAlarms } from '../timers/status.ts';
 
 /**
- * Timers fire until this share of the memory is used. They keep firing after commands are refused at `FULL_SHARE`,
- * because they often free memory. They stop well before the end, because they may also fill it.
+ * Timers fire until this share of the memory is used. Commands are already refused at `FULL_SHARE`, but timers continue
+ * because they often free memory. They stop well before the memory runs out, because they can also consume memory.
  */
 const MAX_MEMORY_SHARE = FULL_SHARE + (1 - FULL_SHARE) / 3;
-/** One entry fires a limited number of timers. When more are overdue, this many entries are proposed at once. */
+/** One entry fires a limited number of timers. When more are overdue, this many entries are proposed together. */
 const ENTRIES_FOR_BACKLOG = 16;
 
 const FIRE = Uint8Array.of(FIRE_TIMERS);
 
 /**
- * Queries that clients may not send. They run commands, migrations or the schemas of all timers. Only log entries may
- * do that on the live state, so these queries are reserved for the copies in a dry run.
+ * Queries that clients must not send. They run commands, migrations, or the schema checks of all timers. On the live
+ * state only log entries may run that code, so these queries are reserved for the state's copies in a dry run.
  */
 const DRY_RUN_QUERIES: ReadonlySet<unknown> = new Set(
   (['fit', 'probe', 'timerProbes', 'definitionSummary', 'checkDefinitionSummary'] as const).map(
@@ -36,10 +37,12 @@ const DRY_RUN_QUERIES: ReadonlySet<unknown> = new Set(
   ),
 );
 const isForDryRuns = (query: Uint8Array): boolean => DRY_RUN_QUERIES.has(query[0]);
-const onlyForDryRuns = (): Error => new ScriptoriumError('BAD_OPTION', 'only the dry run of a deploy asks this query');
+const onlyForDryRuns = (): Error =>
+  new ScriptoriumError('BAD_OPTION', 'only the dry run of a deploy may send this query');
 
 /**
- * Answers watched queries, and refuses queries that are for dry runs. Its report is true if the state may have changed.
+ * Answers watched queries, and refuses queries that are reserved for dry runs. The state machine's report to this
+ * service is a boolean: whether the state may have changed.
  */
 export function queriesService(worker: Pick<WorkerContext, 'barrier' | 'readApplied'>): Service {
   const watched = new WatchedQueries(worker);
@@ -57,9 +60,9 @@ export function queriesService(worker: Pick<WorkerContext, 'barrier' | 'readAppl
 }
 
 /**
- * Proposes a `FIRE_TIMERS` command when a timer is due. The state machine learns the time only from log entries, so in
- * an idle cluster no timer would fire otherwise. The state machine decides which timers fire, so a duplicate command,
- * or one from a deposed leader, does no harm.
+ * Proposes a `FIRE_TIMERS` command when a timer is due. The state machine learns the time only from log entries, so
+ * without this command no timer would fire in an idle cluster. The state machine decides which timers fire, so a
+ * duplicate command, or one from a deposed leader, does no harm.
  */
 export function timersService(worker: BuiltInContext): Service {
   let timers: TimersReport | undefined;
@@ -86,7 +89,8 @@ export function timersService(worker: BuiltInContext): Service {
   return {
     applied(report: TimersReport | undefined) {
       timers = report;
-      // While timers wait for a flush, no wake-up is needed: the entry that commits the data blob causes a new report.
+      // While timers wait for named logs to be flushed, no wake-up is needed. The flush ends with a log entry, and
+      // applying that entry causes a new report.
       worker.wakeAt(timers?.mustWait === true ? null : (timers?.nextMillis ?? null));
     },
     wake: () =>
@@ -127,7 +131,7 @@ class SharedQuery {
     this.latest = this.#evaluate();
   }
 
-  /** Schedules a new evaluation. At most one runs and one is queued, so a slow query skips intermediate states. */
+  /** Schedules a new evaluation. At most one is running and one is queued, so a slow query skips some states. */
   invalidate(): void {
     if (this.#isQueued) return;
     this.#isQueued = true;
@@ -147,8 +151,8 @@ class SharedQuery {
 }
 
 /**
- * Holds each watch request until the answer to its query has changed (long polling). A query is evaluated once after
- * commands were applied, however many requests wait on it. The requests wake only if the answer differs.
+ * Holds each watch request until the answer to its query has changed (long polling). After commands are applied, each
+ * query is evaluated only once, however many requests wait on it. The requests wake only if the answer has changed.
  */
 class WatchedQueries {
   readonly #host: Pick<WorkerContext, 'barrier' | 'readApplied'>;
@@ -156,7 +160,8 @@ class WatchedQueries {
   /** The queries that have an open request, by the hash of the query. */
   readonly #queries = new Map<string, SharedQuery>();
   /**
-   * `#id` and `#changes` form the answer to the pseudo-query `ANY_CHANGE`, which changes when commands are applied.
+   * The empty query (`ANY_CHANGE`) lets a client watch for any change of the state. Its answer is made of this random
+   * id and the counter `#changes`, which grows whenever commands are applied.
    */
   readonly #id = randomHex(16);
   #changes = 0;

@@ -1,4 +1,4 @@
-/** The binary formats for the timers of a typed state machine: their commands, queries and part of a snapshot. */
+/** The binary formats of a typed machine's timers: in commands, in queries and in snapshots. */
 import * as codec from '../../../wire/codec.ts';
 import { TYPED_QUERY } from '../format/calls.ts';
 import type { Timer } from './queue.ts';
@@ -6,8 +6,8 @@ import type { Timer } from './queue.ts';
 const { bytes, flag, nullable, repeated, struct, tagged, u32, u64 } = codec;
 
 /**
- * The kind of the command that the leader proposes when a timer is due. It has no content: its entry's timestamp makes
- * the due timers fire. So it does no harm if it comes early or twice.
+ * The kind of the command that the leader proposes when a timer is due. The command has no content. It fires all timers
+ * that are due at its log entry's timestamp, so it does no harm if it is proposed too early or twice.
  */
 export const FIRE_TIMERS = 201;
 
@@ -27,7 +27,7 @@ export const FIRED = struct({
   ),
   /** How many attempts have ever failed. */
   failed: u64,
-  /** Whether timers wait until records of named logs are flushed to a data blob. */
+  /** True if no timer may fire until records of named logs have been flushed to a data blob. */
   mustWait: flag,
 });
 
@@ -38,8 +38,11 @@ const TEXT = bytes(u32).convert(
 );
 
 /**
- * The first piece of the timers in a snapshot. `set` counts the timers that were ever set, `failed` the attempts that
- * ever failed, and `count` the timers that follow. `suspects` is how many timers must fire one at a time; see table.ts.
+ * The first piece of the timers' part of a snapshot.
+ * - `set`: how many timers were ever set.
+ * - `failed`: how many attempts have ever failed.
+ * - `count`: how many timers follow in the snapshot.
+ * - `suspects`: how many of the next timers fire one per log entry, to find one that crashed the machine (table.ts).
  */
 export const HEAD = tagged(
   VERSION,
@@ -59,7 +62,7 @@ export const TIMER: codec.Codec<Timer> = struct({
   failure: nullable(struct({ attempts: u32, isGivenUp: flag, error: TEXT })),
 });
 
-/** Asks for the failed timers from this sequence number on. The answer, a `FAILED_PAGE`, leaves long inputs empty. */
+/** Requests the failed timers from a sequence number on. The answer is a `FAILED_PAGE`, without long inputs. */
 export const FAILED_QUERY = tagged(TYPED_QUERY.failedTimers, u64);
 export const FAILED_PAGE = struct({
   lastFailure: nullable(TEXT),

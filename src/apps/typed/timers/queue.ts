@@ -1,8 +1,11 @@
-/** The priority queue of a typed machine's pending timers. They fire by due time, then in the order they were set. */
+/**
+ * The priority queue of a typed machine's pending timers, which table.ts uses. Timers fire in order of due time. Timers
+ * with the same due time fire in the order in which they were set.
+ */
 import { latin1Of } from '../values/text.ts';
 
 export interface Timer {
-  /** The id that the command gave the timer. Null if it gave none; such a timer cannot be cancelled. */
+  /** The id under which the timer was set. Null for a timer without an id, which cannot be cancelled. */
   readonly id: string | null;
   readonly dueMillis: number;
   /** The number of the timer, which is how many timers were set before it. */
@@ -20,7 +23,8 @@ interface Failure {
   /** Whether automatic retries have ended. The timer is then in no queue, and waits for an operator. */
   readonly isGivenUp: boolean;
   /**
-   * The last error. Snapshots keep it, but digests and results must not use it, because its text varies with Node.js.
+   * The text of the last error. Snapshots keep it, but state hashes and results must not depend on it, because the text
+   * can differ between versions of Node.js.
    */
   readonly error: string;
 }
@@ -33,7 +37,7 @@ export class QueuedTimer implements Timer {
   readonly failure: Timer['failure'];
   /** The input as a Latin-1 string, which needs far less memory than a short Uint8Array. */
   readonly inputText: string;
-  /** The timer's index in the heap. With it, a cancelled timer can be removed at once, and takes no more memory. */
+  /** The timer's index in the heap, so that a cancelled timer can be removed immediately and without a search. */
   position = 0;
 
   constructor(timer: Timer, dueMillis = timer.dueMillis, failure = timer.failure) {
@@ -66,8 +70,8 @@ export class TimerQueue {
   }
 
   /**
-   * Returns the timers in firing order. The heap's internal order depends on its history, so it may differ between
-   * workers.
+   * Returns the timers in firing order, which is the same on every worker. The order within the heap is not, because
+   * it depends on the order of earlier insertions and removals.
    */
   sorted(): Timer[] {
     return this.#heap.toSorted((one, other) => (isBefore(one, other) ? -1 : 1));

@@ -11,23 +11,23 @@ export interface TimerStats {
   /** How many timers are set and have not fired yet. */
   readonly pending: number;
   /**
-   * When the next timer is due, in milliseconds since 1970 by the log's clock. Null if none is pending, and also while
+   * When the next timer is due, in milliseconds since 1970 by the log's clock. Null if no timer is pending, or if
    * timers are on hold after a restore from an archive.
    */
   readonly nextMillis: number | null;
-  /** How many attempts have ever failed. */
+  /** The total number of times that a timer's handler has failed. */
   readonly failed: number;
-  /** How many timers threw at their last attempt, including those that are still being retried. Absent if none. */
+  /** How many timers failed at their latest attempt, whether they will be retried or not. Absent if there are none. */
   readonly unresolved?: number;
   /** The handler's name and the error of the last failure; null if there was none. */
   readonly lastFailure: string | null;
 }
 
-/** What a worker reports of the timers of its state machine. */
+/** What a worker reports about the timers of its state machine. */
 export interface TimersStatus extends TimerStats {
-  /** For how many milliseconds the next timer has been overdue. Always 0 at a worker that does not lead. */
+  /** For how many milliseconds the next timer has been overdue. Always 0 on a worker that is not the leader. */
   readonly lateMillis: number;
-  /** Why the leader could not fire an overdue timer. Otherwise null. */
+  /** Why the leader could not fire an overdue timer; null if there is no such problem. */
   readonly firingError: string | null;
 }
 
@@ -55,7 +55,7 @@ const FAILED_TIMERS: AlarmKind = {
   remedy: 'list the timers with `timers failed`, fix the cause, and run `timers retry`, or `timers drop`',
 };
 
-/** Raises or clears both alarms. All workers have the same timers, so only the leader reports the failed ones. */
+/** Raises or clears both alarms. All workers have the same timers, so only the leader reports failed timers. */
 export function updateTimersAlarms(alarms: Alarms, timers: TimersStatus | undefined, leads: boolean): void {
   const lateMillis = timers?.lateMillis ?? 0;
   const late = lateMillis < LATE_MILLIS ? null : `a timer is late by ${formatSpan(lateMillis)}`;
@@ -75,7 +75,7 @@ function describe({ pending, nextMillis, unresolved, lastFailure }: TimersStatus
   const parts = [formatCounted(pending, 'pending timer')];
   if (nextMillis !== null) parts.push(`next at ${new Date(nextMillis).toISOString()}`);
   if (unresolved !== undefined)
-    parts.push(`${formatCount(unresolved)} FAILED, see \`timers failed\``, `last in ${lastFailure}`);
+    parts.push(`${formatCount(unresolved)} FAILED, see \`timers failed\``, `last failure in ${lastFailure}`);
   return parts.join('; ');
 }
 
@@ -87,7 +87,7 @@ function tileOf({ pending, unresolved, lateMillis }: TimersStatus): StatusTile {
   return {
     label: 'Pending timers',
     value: formatCount(pending),
-    note: notes.join(', ') || 'none is failing or late',
+    note: notes.join(', ') || 'none failing or late',
     health: notes.length === 0 ? 'good' : 'warning',
   };
 }

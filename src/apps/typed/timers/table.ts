@@ -2,10 +2,10 @@
  * The timers of a typed state machine. They are replicated state, so only log entries change them, and the only clock
  * is the timestamp of the entry that is being applied.
  *
- * A command sets and cancels timers with `after` and `cancel`, and these changes take effect when the command commits.
+ * A command sets and cancels timers with `after` and `cancel`. These changes take effect only if the command succeeds.
  * Before the calls of an entry run, `fireDue` runs the timers that are due. A timer whose handler throws is retried
- * with growing pauses. After `MAX_ATTEMPTS` it is given up: it stays in the table until an operator retries or drops
- * it.
+ * with growing pauses. After `MAX_ATTEMPTS` failures the timer is given up: it no longer fires, but stays in the table
+ * until an operator retries or drops it.
  *
  * queue.ts orders the timers, format.ts encodes them, and status.ts reports on them. When the log is idle,
  * ../server/services.ts proposes an entry to make them fire.
@@ -18,7 +18,7 @@ import { QueuedTimer, type Timer, TimerQueue } from './queue.ts';
 import type { TimerStats } from './status.ts';
 
 /**
- * The most timers that one entry fires. The limit is needed because together they have the time limit of one command.
+ * The maximum number of timers that one entry fires. All of them together must finish within one command's time limit.
  */
 export const MAX_FIRED_PER_ENTRY = 100;
 const MAX_DELAY_MILLIS = 100 * 366 * 24 * 3_600_000;
@@ -37,20 +37,20 @@ export class TimerTable {
   /** The timers whose last attempt has failed, by sequence number. */
   readonly #unresolved = new Map<number, QueuedTimer>();
   readonly #mayFire: () => boolean;
-  /** How many timers were ever set. This is also the next sequence number. */
+  /** How many timers were ever set. This is also the sequence number of the next timer. */
   #set = 0;
   /** How many attempts have ever failed. */
   #failed = 0;
-  /** How many of the next timers fire one per entry, to find the timer that stopped the machine; see `skipped`. */
+  /** How many timers must still fire one per entry, to find a timer that hung or crashed the machine. See `skipped`. */
   #suspects = 0;
-  /** The handler and error of the last failure. It is not in the digest, because error texts vary with Node.js. */
+  /** The handler and error of the last failure. `digest` omits it, because error texts vary by Node.js version. */
   #lastFailure: string | null = null;
   /** The sum of the hashes of all timers, for `digest`. */
   #sum = 0;
   /**
-   * The timers that the running command has set, or cancelled (null). The key is the timer's id, or its sequence number
-   * if it has no id. Only `commit` changes the queue, because a stack overflow inside the command could corrupt the
-   * heap.
+   * The timers that the running command has set, or null for those that it has cancelled. The key is the timer's id, or
+   * its sequence number if it has no id. The queue itself is changed only later, by `commit`. A command can overflow
+   * the stack in any call, and an interrupted update would corrupt the queue's binary heap.
    */
   readonly #changes = new SmallMap<string | number, QueuedTimer | null>();
   #setByCommand = 0;
@@ -115,7 +115,7 @@ export class TimerTable {
 
   /**
    * Fires the due timers by passing each to `run`. If `run` throws, the timer is tried again later. Timers that are set
-   * meanwhile wait for the next entry, so a timer that keeps setting itself with delay 0 cannot block other commands.
+   * during this call wait for the next entry, so a timer that keeps setting itself with delay 0 cannot block commands.
    */
   fireDue(nowMillis: number, run: (timer: Timer) => void): void {
     const setBefore = this.#set;
@@ -142,7 +142,7 @@ export class TimerTable {
   }
 
   /**
-   * Records a failed attempt, and schedules the next one or gives the timer up. The timer keeps its id, so a command
+   * Records a failed attempt, and either schedules a retry or gives the timer up. The timer keeps its id, so a command
    * that cancels or replaces the timer also stops its retries.
    */
   #fail(timer: Timer, why: string, nowMillis: number, maxAttempts = MAX_ATTEMPTS): void {
@@ -154,7 +154,10 @@ export class TimerTable {
     this.#lastFailure = `${timer.command}: ${failure.error}`;
   }
 
-  /** Makes these failed timers due at `dueMillis`, or drops them if that is null. Returns how many were found. */
+  /**
+   * Makes the failed timers with these sequence numbers due at `dueMillis`, or drops them if `dueMillis` is null.
+   * Returns how many were found.
+   */
   resolve(sequences: readonly number[], dueMillis: number | null): number {
     const found = [...new Set(sequences)].flatMap((sequence) => this.#unresolved.get(sequence) ?? []);
     for (const timer of found) {
@@ -188,9 +191,9 @@ export class TimerTable {
   }
 
   /**
-   * Called for an entry that an operator has skipped, because it hung or crashed the state machine. If a timer was the
-   * cause, it would do the same in every later entry. So the due timers now fire one per entry. If such an entry is
-   * skipped too, its timer is given up.
+   * Called for an entry that an operator has skipped, because it hung or crashed the state machine. If a due timer was
+   * the cause, that timer would fire again in every later entry. To identify it, the due timers now fire one per entry.
+   * If the operator has to skip one of those entries too, the timer that fired in it is given up.
    */
   skipped(nowMillis: number): void {
     if (this.#suspects === 0) {
@@ -226,7 +229,7 @@ export class TimerTable {
     if (writer.length > 0) yield writer.written();
   }
 
-  /** Restores the timers. It consumes only the pieces that `snapshot` wrote, and leaves the rest in the iterator. */
+  /** Restores the timers. Consumes only the pieces that `snapshot` wrote, and leaves later pieces in the iterator. */
   restore(pieces: Iterator<Uint8Array>): void {
     const next = (): Uint8Array => {
       const { done, value } = pieces.next();

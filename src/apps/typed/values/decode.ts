@@ -109,8 +109,8 @@ export class ValueReader {
       if (isIndex(key)) {
         if (Number(key) <= lastIndex) throw malformed('keys out of order');
         if (lastIndex < 0) {
-          // For the single key "1000", V8 would allocate a 12 KB array. Setting the highest index once makes V8 use a
-          // hash table for this object.
+          // V8 stores integer keys in an array, so the single key "1000" would cost 12 KB. Briefly setting the highest
+          // possible index makes V8 use a hash table for this object instead.
           object[MAX_INDEX] = undefined;
           delete object[MAX_INDEX];
         }
@@ -119,7 +119,7 @@ export class ValueReader {
       if (!(key in object)) object[key] = this.value(depth);
       else if (Object.hasOwn(object, key)) throw malformed('a key twice');
       else {
-        // Assigning `__proto__` would set the prototype.
+        // The key is inherited, such as `__proto__`. A plain assignment could set the prototype instead of a property.
         Object.defineProperty(object, key, {
           value: this.value(depth),
           writable: true,

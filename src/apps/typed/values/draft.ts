@@ -1,12 +1,15 @@
 /**
  * The base class of drafts. A draft is the proxy that the user's code gets in place of an object, array, Map or Set of
- * the state. A write through the proxy changes the stored node (nodes.ts) at once, and the draft remembers how to undo
- * it.
+ * the state. A write through the proxy changes the stored node (nodes.ts) immediately, and the draft remembers how to
+ * undo the write.
  *
- * Drafts also keep the hash of their node current. That hash is a sum with one term for each slot, where a slot is a
- * property, an item or an entry. A slot is *opened* when it is written, or when an object in it is read and so might be
- * changed: its old value is saved, and its term is subtracted from the hash. At the commit, each open slot is
- * *settled*: its final value is converted into stored nodes, and its new term is added.
+ * Drafts also keep the hash of their node up to date. That hash is a sum with one addend, or term, for each slot. A
+ * slot is a property, an array item, or an entry of a Map or Set.
+ *
+ * A slot is *opened* when it is written. It is also opened when an object is read from it, because the user's code may
+ * then change that object. Opening saves the slot's old value, and subtracts its term from the hash. When the command's
+ * transaction commits, each open slot is *settled*: its final value is converted into stored nodes, and its new term is
+ * added to the hash.
  */
 
 import { inspect, types } from 'node:util';
@@ -50,7 +53,7 @@ export const draftOf = (value: unknown): Draft | undefined =>
 
 export abstract class Draft<Node extends Container = Container> implements ProxyHandler<object> {
   readonly proxy: object;
-  /** How many containers were around the node when the draft was made. */
+  /** The nesting depth of the node when the draft was made; 0 for the root of the state. */
   readonly depth: number;
   /** How far the commit has come with this draft. The commit uses it to detect cycles and nodes that occur twice. */
   phase: 'open' | 'settling' | 'settled' = 'open';
@@ -60,7 +63,7 @@ export abstract class Draft<Node extends Container = Container> implements Proxy
   readonly #node: Node;
   readonly #parent: Draft | undefined;
   readonly #key: unknown;
-  /** With `#low`, the node's hash when the draft was made. A rollback restores it. */
+  /** `#high` and `#low` are the two halves of the node's hash when the draft was made. `release` can restore them. */
   readonly #high: number;
   readonly #low: number;
 
@@ -79,7 +82,8 @@ export abstract class Draft<Node extends Container = Container> implements Proxy
   abstract settle(depth: number): void;
 
   /**
-   * Called when the transaction ends. Unless it has committed, this restores the node's hash, and subclasses its slots.
+   * Called when the transaction ends. If it did not commit, restores the node's hash. Subclasses also restore the
+   * node's slots.
    */
   release(committed: boolean): void {
     if (committed) return;
@@ -108,8 +112,8 @@ export abstract class Draft<Node extends Container = Container> implements Proxy
   }
 
   /**
-   * Checks a value that is being assigned, and returns what the slot is to hold. A native object is not copied until
-   * the commit, so the command can go on changing it.
+   * Checks a value that is being assigned, and returns what the slot must hold. An ordinary object (one that is not a
+   * draft) is not copied until the commit, so the command can still change it after the assignment.
    */
   protected admit(key: unknown, value: unknown): unknown {
     try {
@@ -144,8 +148,8 @@ export abstract class Draft<Node extends Container = Container> implements Proxy
 }
 
 /**
- * Handles an assignment to `heir`, an object that inherits from a draft. It reaches the trap, but must change only
- * `heir`.
+ * Handles an assignment to `heir`, an object whose prototype is a draft. JavaScript calls the draft's `set` trap for
+ * such an assignment, but the assignment must change only `heir`.
  */
 export const setOnHeir = (heir: unknown, key: string | symbol, value: unknown): boolean =>
   Reflect.set(Object.create(null), key, value, heir);

@@ -18,7 +18,7 @@ import { checkedSize, unwrap, visitContainer } from './walk.ts';
 
 const NAN = Buffer.from('000000000000f87f', 'hex');
 
-/** Writes the parts of the value format into a buffer that grows. */
+/** Writes tags, numbers, strings and bytes in the value format into a buffer that grows as needed. */
 export class ValueWriter {
   length = 0;
   #bytes = Buffer.allocUnsafeSlow(4096);
@@ -77,7 +77,7 @@ export class ValueWriter {
   }
 
   #text(text: string): void {
-    // Fast path for short ASCII text. It is undone if the text turns out to have another character.
+    // Fast path for short ASCII text. Its output is discarded if the text contains a non-ASCII character.
     if (text.length <= SHORT_TEXT) {
       const start = this.#reserve(2 + text.length);
       const bytes = this.#bytes;
@@ -145,8 +145,8 @@ class Encoder extends ValueWriter {
 let idleEncoder: Encoder | undefined;
 
 /**
- * Encodes `value`, which may be or contain drafts of the running transaction. Throws `UnstorableValue` if it is
- * not plain data or is too large. The path in the error's message begins with `name`.
+ * Encodes `value`, which may be or contain drafts of the running command. Throws `UnstorableValue` if the value is not
+ * plain data or is too large. The error's message gives the path to the offending part, starting with `name`.
  */
 export function encodeValue(value: unknown, name = 'value'): Uint8Array {
   const encoder = idleEncoder ?? new Encoder(MAX_VALUE_BYTES);
@@ -158,7 +158,7 @@ export function encodeValue(value: unknown, name = 'value'): Uint8Array {
   } catch (error) {
     throw UnstorableValue.under(name, error);
   }
-  // The encoder is kept for reuse only after `take` has emptied it, because even `take` may fail with a stack overflow.
+  // Only an empty encoder may be reused. So store it after `take`, which like any call can fail with a stack overflow.
   const bytes = encoder.take();
   if (bytes.length <= 65_536) idleEncoder = encoder;
   return bytes;

@@ -31,7 +31,7 @@ export const MAX_VALUE_BYTES = 16 * 1024 * 1024;
  */
 export const MAX_VALUE_OBJECTS = 500_000;
 
-/** True for the numbers that are written as a count: 0 to 2 ** 32 - 1, but not -0. */
+/** True for the numbers that are encoded with `TAG.count`: the integers from 0 to 2 ** 32 - 1, except -0. */
 export const isCount = (value: number) => Object.is(value >>> 0, value);
 
 const LONE_SURROGATE = /\p{Surrogate}/u;
@@ -40,8 +40,8 @@ export const hasLoneSurrogate = (text: string) => LONE_SURROGATE.test(text);
 /** Thrown for a value that is not plain data or exceeds a limit. The message begins with the path of the value. */
 export class UnstorableValue extends TypeError {
   /**
-   * How many of these errors this thread has created. The test kit's `checkMachine` watches this count to recognize
-   * them, because the outcome of a failed command has only the message.
+   * How many of these errors this thread has created. The outcome of a failed command has only the error's message, not
+   * its class. So `checkMachine` recognizes an UnstorableValue by an increase of this count.
    */
   static count = 0;
   override readonly name = 'UnstorableValue';
@@ -55,8 +55,8 @@ export class UnstorableValue extends TypeError {
   }
 
   /**
-   * Prepends `step` to the path of an `UnstorableValue`, and returns the error. Other errors are returned unchanged.
-   * The path is built while the error propagates, so valid values cost nothing.
+   * Prepends `step`, such as a property name, to the path of an `UnstorableValue`, and returns the error. Other errors
+   * are returned unchanged. The path is built only while an error propagates, so valid values pay nothing for it.
    */
   static under(step: string, error: unknown): unknown {
     if (!(error instanceof UnstorableValue)) return error;

@@ -1,16 +1,18 @@
 /**
- * The hash functions behind the digest of a `Store`, by which workers compare their states.
+ * The hash functions for the `Store` that holds a typed machine's state. Workers compare their states by the resulting
+ * digest.
  *
  * The hash of a container is a sum of terms, one for each entry. So a change updates the hash in constant time: it
  * subtracts the old term (`sign` -1), and adds the new term (`sign` 1). A value is hashed to 64 bits, and a key to 32.
  * The 64 bits are two independent halves, which a processor can compute in parallel.
  *
- * The hash detects accidents, not attacks. Digests are stored and compared, so these functions are part of the format.
+ * The hash detects accidents, not attacks. Digests are stored and compared later, so any change to these functions is a
+ * change of the stored format.
  */
 
 import type { Primitive } from './kinds.ts';
 
-/** A 64-bit hash as two 32-bit halves. Every node of a store has these fields. */
+/** A 64-bit hash as two 32-bit halves. Every node in the tree of a `Store` has these fields. */
 export interface Hashed {
   high: number;
   low: number;
@@ -73,13 +75,13 @@ function hashValue(value: Primitive | Hashed): void {
   else hashText(TYPE.other, String(value));
 }
 
-/** Returns the 32-bit hash of a key. The key's entry caches it, because every term of that entry needs it. */
+/** Returns the 32-bit hash of a key. A container caches this hash in the key's entry, since updates need it again. */
 export function hashOfKey(key: Primitive): number {
   hashValue(key);
   return last.low;
 }
 
-/** Mixes the hash in `last` with `word`, and adds the result to `sum` or subtracts it. */
+/** Mixes the hash in `last` with `word`. Adds the result to `sum` if `sign` is 1, and subtracts it if `sign` is -1. */
 function addLast(sum: Hashed, sign: 1 | -1, word: number): void {
   const high = mix(mix(last.high, word, HIGH), last.low, HIGH);
   const low = mix(mix(last.low + word, 0, LOW), word, LOW);
@@ -87,13 +89,16 @@ function addLast(sum: Hashed, sign: 1 | -1, word: number): void {
   sum.low = (sum.low + Math.imul(sign, low)) | 0;
 }
 
-/** Adds to `sum`, or subtracts, the term for a key with its value. */
+/** Adds the term for a key and its value to `sum`, or subtracts the term if `sign` is -1. */
 export function addValue(sum: Hashed, sign: 1 | -1, keyHash: number, value: Primitive | Hashed): void {
   hashValue(value);
   addLast(sum, sign, keyHash);
 }
 
-/** Adds to `sum`, or subtracts, the term for two neighbouring keys. These terms make the hash depend on the order. */
+/**
+ * Adds the term for two neighbouring keys to `sum`, or subtracts the term if `sign` is -1. These terms make the hash
+ * depend on the order of the keys.
+ */
 export function addOrder(sum: Hashed, sign: 1 | -1, earlierHash: number, laterHash: number): void {
   hashWords(0, earlierHash, laterHash);
   addLast(sum, sign, 0);
@@ -132,7 +137,7 @@ function timesPower(factor: number, base: number, exponent: number): number {
 const HIGH_INVERSE = timesPower(1, HIGH_BASE, PRIME - 2);
 const LOW_INVERSE = timesPower(1, LOW_BASE, PRIME - 2);
 
-/** Adds to the hash of an array, or subtracts, the term for the item at `index`. */
+/** Adds the term for the item at `index` to the hash of an array, or subtracts the term if `sign` is -1. */
 export function addItem(sum: Hashed, sign: 1 | -1, index: number, item: Primitive | Hashed): void {
   hashValue(item);
   sum.high = reduced(sum.high + sign * timesPower(reduced(last.high), HIGH_BASE, index));
@@ -140,7 +145,8 @@ export function addItem(sum: Hashed, sign: 1 | -1, index: number, item: Primitiv
 }
 
 /**
- * Updates an array's hash for moving all items one place to the front. The first item's term must be subtracted first.
+ * Updates an array's hash for a `shift`, which lowers the index of every item by one. The caller must already have
+ * subtracted the term of the removed first item.
  */
 export function shiftItems(sum: Hashed): void {
   sum.high = reduced(sum.high * HIGH_INVERSE);

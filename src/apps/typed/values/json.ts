@@ -7,7 +7,8 @@ import { stepTo } from './kinds.ts';
 const PLAIN: readonly unknown[] = [Object.prototype, Array.prototype, null];
 
 /**
- * Returns the JSON of `event`. Throws, with the path, for a part that JSON would lose. `toJSON` methods are respected.
+ * Returns `event` as JSON, and respects `toJSON` methods. If JSON would lose a part of the event, throws an error that
+ * gives the path of that part.
  */
 export function jsonOf(event: unknown): string {
   const holders = new Map<unknown, readonly [holder: object, key: string]>();
@@ -28,8 +29,8 @@ export function jsonOf(event: unknown): string {
 }
 
 /**
- * Describes the property `key` of `holder` if JSON would lose it, and returns null otherwise. `value` is the property
- * after its `toJSON` method has run, if it has one.
+ * Returns a description such as "a function" if JSON would lose the property `key` of `holder`, and null otherwise.
+ * `value` is the property's value, or the result of its `toJSON` method if it has one.
  */
 function lostKindOf(holder: Record<string, unknown>, key: string, value: unknown): string | null {
   if (typeof value === 'string' || typeof value === 'boolean') return null;

@@ -12,7 +12,8 @@ export type ContainerKind = 'object' | 'dictionary' | 'array' | 'map' | 'set';
 export type Kind = ContainerKind | 'date' | 'bytes';
 
 /**
- * The original functions of Node.js. Inside a machine, guards/drafts.ts replaces them by versions that accept drafts.
+ * Saves the original Node.js functions. In a machine's thread, guards/drafts.ts replaces Node's exports with versions
+ * that accept drafts.
  */
 const { isMap, isSet, isEqual } = { ...types, isEqual: isDeepStrictEqual };
 
@@ -21,7 +22,8 @@ export const hasProperties = (kind: Kind): boolean => kind === 'object' || kind 
 /** The deepest nesting of containers. */
 export const MAX_DEPTH = 128;
 /**
- * The most entries in one container. The Map that indexes it may hold twice as many keys, and V8's limit is 2 ** 24.
+ * The most entries in one container. The store indexes a container with a Map that may hold twice as many keys as the
+ * container has entries, and V8 limits a Map to 2 ** 24 keys.
  */
 export const MAX_ENTRIES = 8_000_000;
 
@@ -56,7 +58,7 @@ export function isIndex(key: string): boolean {
 }
 
 /**
- * Classifies an object. Throws for an instance of another class, and for a Date or byte array with an extra property.
+ * Classifies an object. Throws for an instance of an unsupported class, or a Date or byte array with an extra property.
  */
 export function kindOf(value: object): Kind {
   const prototype = Object.getPrototypeOf(value);
@@ -96,7 +98,7 @@ function dataAt(holder: object, key: string | number): unknown {
   if (property === undefined) throw hole();
   if (!('value' in property)) throw notData('a getter or setter');
   if (!property.enumerable) throw notData('a property that is not enumerable');
-  return (holder as Record<string, unknown>)[key]; // A proxy may return another value than its descriptor has.
+  return (holder as Record<string, unknown>)[key]; // Not `property.value`: on a proxy, the two may differ.
 }
 
 export function sizeOf(container: object, kind: ContainerKind): number {
@@ -107,8 +109,8 @@ export function sizeOf(container: object, kind: ContainerKind): number {
 export type Visitor = (key: Primitive, value: unknown) => void;
 
 /**
- * Calls `visit` for each entry of a native container, in order. For a Set, the value is undefined. If an
- * `UnstorableValue` is thrown, the entry's key is added to its path.
+ * Calls `visit` for each entry of an ordinary object, array, Map or Set, in order. For a Set, `visit` gets the member
+ * as the key, and undefined as the value. If an `UnstorableValue` is thrown, the entry's key is added to its path.
  */
 export function visitEntries(container: object, kind: ContainerKind, visit: Visitor): void {
   let key: unknown;
@@ -133,7 +135,8 @@ export function visitEntries(container: object, kind: ContainerKind, visit: Visi
 }
 
 /**
- * Throws for a property that storing would silently lose: one with a symbol as key, or one on an array, Map and so on.
+ * Throws if `value` has a property that would be silently lost when `value` is stored. That is a property whose key is
+ * a symbol, or an extra property on an array, Map, Set, Date or byte array.
  */
 function refuseOtherProperties(value: object, kind: Kind): void {
   const key = otherKeyOf(value, kind);
@@ -152,8 +155,8 @@ function otherKeyOf(value: object, kind: Kind): string | symbol | undefined {
 const MUTATORS: readonly unknown[] = ['set', 'add', 'delete', 'clear', 'getOrInsert', 'getOrInsertComputed'];
 
 /**
- * Whether a property is one by which a library such as Immer freezes a Map or Set: a hidden function that shadows a
- * mutating method. Such properties are ignored, because being frozen is not part of a stored value.
+ * Whether a property was added by a library such as Immer to freeze a Map or Set. Such a property is a non-enumerable
+ * function that overrides a mutating method. It is ignored, because the store does not record that a value is frozen.
  */
 export const isLock = (key: string | symbol, { value, enumerable }: PropertyDescriptor): boolean =>
   MUTATORS.includes(key) && typeof value === 'function' && !enumerable;

@@ -1,6 +1,9 @@
 /**
- * The draft of an array: the proxy through which a handler reads and changes an array in the state. draft.ts explains
- * drafts, and what it means to open and settle a slot.
+ * The draft of an array: the proxy through which a handler reads and changes an array in the state.
+ *
+ * Each item is stored in a slot. A slot is *opened* before it may change: its old value is saved for an undo, and is
+ * subtracted from the array's hash. When the command succeeds, each open slot is *settled*: its final value is stored
+ * and added to the hash. See draft.ts.
  */
 import { Draft, dataProperty, emptyTarget, type Scope, setOnHeir } from './draft.ts';
 import { UnstorableValue } from './format.ts';
@@ -13,8 +16,9 @@ const TARGET = emptyTarget([]);
 const indexOf = (key: string | symbol) => (typeof key === 'string' && isIndex(key) ? Number(key) : undefined);
 
 /**
- * The native array methods work on the proxy through its traps. Only `shift` has its own version, which takes constant
- * time. Native methods make temporary holes, so holes are refused only at the commit.
+ * The native array methods work on the proxy through its traps. Only `shift` is replaced, by a version that takes
+ * constant time. A stored array must not have holes, but native methods make temporary ones. So holes are refused only
+ * when the draft is settled.
  */
 export class ListDraft extends Draft<List> {
   static readonly #shiftMethod = Object.freeze(function shift(this: { [DRAFT]?: ListDraft }): unknown {
@@ -22,7 +26,7 @@ export class ListDraft extends Draft<List> {
     return draft?.proxy === this ? draft.#shift() : Array.prototype.shift.call(this);
   });
 
-  /** The node's `head` and the length of its `slots` when the draft was made. */
+  /** `node.head` (the slot of the first item) and `node.slots.length` at the time when the draft was made. */
   readonly #oldHead: number;
   readonly #oldEnd: number;
   /**

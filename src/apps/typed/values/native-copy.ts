@@ -1,16 +1,16 @@
 /**
  * Makes ordinary copies of values that may contain drafts, the proxies through which handlers see the state. Such
- * copies are needed for functions that cannot handle a proxy, such as `structuredClone`, and to isolate a handler's
- * input.
+ * copies are needed for functions that cannot handle a proxy, such as `structuredClone`, and to give a handler an input
+ * that shares no objects with the original.
  */
 import { copyOf } from './nodes.ts';
 
 type Fields = Record<string | symbol, unknown>;
 
 /**
- * Returns a deep copy of `value`, with native objects in place of drafts. Unlike the encoder, it refuses nothing.
- * Cycles are preserved. Functions and instances of classes are shared with the original. `copies` maps the objects that
- * were already visited to their copies.
+ * Returns a deep copy of `value`, with ordinary objects in place of drafts. Accepts any value, even one that a state
+ * may not hold. Cycles are preserved. Functions and instances of classes are shared with the original. `copies` maps
+ * the objects that were already visited to their copies.
  */
 export function nativeCopy<Value>(value: Value, copies?: Map<unknown, unknown>): Value {
   if (typeof value !== 'object' || value === null) return value;
@@ -36,8 +36,8 @@ export function nativeCopy<Value>(value: Value, copies?: Map<unknown, unknown>):
 }
 
 /**
- * Copies one level of `value`, but leaves a Map or Set empty. Returns `value` itself if it is an instance of another
- * class.
+ * Returns a shallow copy of `value`. The copy of a Map or Set is empty, for the caller to fill. An instance of a class
+ * that is not listed below is returned uncopied.
  */
 function shallowCopy(value: object): object {
   switch (Object.getPrototypeOf(value)) {

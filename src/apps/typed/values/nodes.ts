@@ -3,8 +3,10 @@
  * object, Map or Set, and a `Leaf` is a Date or byte array. A slot is a place in a list or table that holds one value.
  *
  * The user's code never holds a node, only a draft of it (draft.ts). Each node carries the hash of its content in
- * `high` and `low`. The hash is a sum with one term for each entry (hash.ts), so changing an entry updates it in
- * constant time.
+ * `high` and `low`. The hash is a sum with one addend, or term, for each entry (hash.ts), so it can be updated in
+ * constant time when an entry changes.
+ *
+ * A transaction is the run of one command. Its changes are committed, or rolled back if the command throws.
  */
 
 import { TAG } from './format.ts';
@@ -46,7 +48,7 @@ export class Leaf implements Hashed {
 export function copyOf(value: Date | Uint8Array): Date | Uint8Array {
   if (!(value instanceof Uint8Array)) return new Date(value.getTime());
   const bytes = new Uint8Array(value);
-  // Avoid the pool of `Buffer`, whose other content would be visible through the `buffer` property.
+  // Do not allocate from the shared pool of `Buffer`. Other data in the pool would be visible through `.buffer`.
   return Buffer.isBuffer(value) ? Buffer.from(bytes.buffer) : bytes;
 }
 
@@ -55,8 +57,9 @@ export abstract class Container implements Hashed {
   low = 0;
   readonly kind: ContainerKind;
   /**
-   * The index of this node's draft in the list of the last transaction that used the node. A direct reference from the
-   * large old tree to a new draft would cost the garbage collector more than the rest of the command.
+   * The position of this node's draft in the list of drafts of the last transaction that used the node. This is a
+   * number and not a reference for speed: a reference from a long-lived node to a short-lived draft would cost V8's
+   * garbage collector more time than the rest of the command takes.
    */
   draftIndex = 0;
 
@@ -101,8 +104,8 @@ export class List extends Container {
 }
 
 /**
- * One entry of a `Table`. Entries are object literals and not class instances: V8 notices that the objects of a literal
- * live long, and then allocates them directly in the old generation.
+ * One entry of a `Table`. Entries are object literals and not class instances, for speed. V8 notices when the objects
+ * that one literal creates are long-lived, and then allocates them directly in the old generation.
  */
 export interface Entry {
   readonly key: Primitive;
@@ -116,12 +119,12 @@ export interface Entry {
   open: boolean;
 }
 
-/** A table of up to this size is searched linearly, which saves most objects the memory of an index. */
+/** A table of up to this size is searched linearly. Most objects are this small, and so need no memory for an index. */
 const MAX_WITHOUT_INDEX = 8;
 
 /**
- * An object, Map or Set. The entries form a doubly linked list. Unlike with a native Map, a rollback can then put a
- * deleted entry back in its place. The hash also covers the order, with one term for each pair of neighbours.
+ * An object, Map or Set. The entries form a doubly linked list, so that a rollback can put a deleted entry back in its
+ * old place. A native Map cannot do that. The hash also covers the order, with a term for each pair of neighbours.
  */
 export class Table extends Container {
   first: Entry | undefined = undefined;
@@ -129,7 +132,8 @@ export class Table extends Container {
   #size = 0;
   /**
    * The entries by key, for larger tables. A deleted key stays here with the value undefined, until such keys are the
-   * majority. In V8, repeatedly deleting and adding one key of a Map takes time in proportion to the size of the Map.
+   * majority. That avoids a slow case in V8, where deleting and adding the same key of a Map again and again takes time
+   * in proportion to the size of the Map.
    */
   #index: Map<unknown, Entry | undefined> | undefined = undefined;
 
@@ -173,9 +177,11 @@ export class Table extends Container {
   }
 
   /**
-   * Inserts an entry between its `previous` and `next`. A command may overflow the stack in here, so the deepest calls
-   * come first, before the list is changed. A rollback always restores the hash, and reads `linked` to see whether the
-   * list must be restored too.
+   * Inserts an entry between its `previous` and `next`.
+   *
+   * A command that recurses deeply can overflow the stack inside this method, and must still be rolled back cleanly. So
+   * the deepest calls come first, before the list is changed. The rollback always restores the hash, and reads `linked`
+   * to see whether it must restore the list too.
    */
   link(entry: Entry): void {
     this.#hashOrder(entry, 1);
@@ -199,8 +205,8 @@ export class Table extends Container {
   }
 
   /**
-   * Returns the entry that an iterator visits after `entry`, even if `entry` was deleted since. Undefined gives the
-   * first.
+   * Returns the entry that an iterator visits after `entry`, even if `entry` was deleted since. If `entry` is
+   * undefined, returns the first entry.
    */
   after(entry: Entry | undefined): Entry | undefined {
     let seen = entry;

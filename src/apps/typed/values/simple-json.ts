@@ -1,15 +1,15 @@
 /**
- * A fast path for converting small, simple events into JSON. It writes bytes directly, which avoids the replacer
- * function of json.ts, an intermediate string and two calls into Node.js. For any other event, the caller falls back to
- * json.ts.
+ * A fast path for converting a typed machine's small, simple events into JSON. The general path in json.ts needs a
+ * replacer function, an intermediate string and two calls into Node.js; this file writes the bytes directly. For events
+ * that are not simple, the caller falls back to json.ts.
  */
 import { pooledCopy } from './text.ts';
 
 const MAX_DEPTH = 8;
 const MAX_BYTES = 1024;
 /**
- * Each `write…` function takes an offset in `scratch`, and returns the offset after what it wrote, or this value to
- * give up. The value lies beyond the end of `scratch`, so every later write gives up too.
+ * Each `write…` function takes an offset in `scratch`, and returns the offset after what it wrote. To give up, it
+ * returns NOT_SIMPLE instead. That offset lies beyond the end of `scratch`, so every later write gives up too.
  */
 const NOT_SIMPLE = MAX_BYTES + 1;
 const QUOTE = 0x22;

@@ -40,7 +40,8 @@ class Rehearsal extends Transaction {
 
 /**
  * Plain data with transactions, a digest and snapshots. Between transactions, no object occurs twice in the state or is
- * shared with outside code. So a store behaves exactly like one that was restored from its snapshot.
+ * shared with outside code. A snapshot could not preserve such sharing. Without it, a store that was restored from a
+ * snapshot behaves exactly like the original.
  */
 export class Store<State = unknown> {
   #root: Stored;
@@ -62,9 +63,9 @@ export class Store<State = unknown> {
   }
 
   /**
-   * Runs `change` on the state, and commits its changes. Nothing is changed if it throws, or if it leaves a value in
-   * the state that cannot be stored. Drafts are invalid afterwards, so `change` must encode any part of the state that
-   * it returns.
+   * Runs `change` on the state, and commits its changes. The state stays unchanged if `change` throws, or if it puts a
+   * value into the state that cannot be stored. Drafts are invalid afterwards, so `change` must not return a draft. It
+   * must encode any part of the state that it wants to return.
    */
   transact<Result>(change: (state: State) => Result): Result {
     return this.#change(new Transaction(true), change, true);
@@ -95,7 +96,8 @@ export class Store<State = unknown> {
   }
 
   /**
-   * Returns 16 hexadecimal digits that depend only on the content and its order, not on history. Takes constant time.
+   * Returns a hash of the state as 16 hexadecimal digits, in constant time. The hash depends only on the content and
+   * its order, not on the changes that led to it.
    */
   digest(): string {
     this.#refuseIfBusy();
@@ -103,7 +105,7 @@ export class Store<State = unknown> {
   }
 
   /**
-   * Yields the state in pieces of about 256 KiB. Until the last piece, `view` may be called, but `transact` may not.
+   * Yields the state in pieces of about 256 KiB. During the iteration, `view` may be called, but `transact` must not.
    */
   *snapshot(): Generator<Uint8Array> {
     this.#refuseIfBusy();

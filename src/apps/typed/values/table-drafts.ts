@@ -1,6 +1,8 @@
 /**
  * The drafts of objects, Maps and Sets: the proxies through which a handler reads and changes such containers in the
- * state. draft.ts explains drafts, and what it means to open and settle an entry.
+ * state. An "entry" here is one property of an object, or one element of a Map or Set. A draft "opens" an entry before
+ * the entry may change, which saves the old value. At the commit, it "settles" each open entry, which stores and hashes
+ * the final value. See draft.ts.
  */
 
 import { Draft, dataProperty, emptyTarget, type Scope, setOnHeir } from './draft.ts';
@@ -15,15 +17,15 @@ const DICTIONARY_TARGET = emptyTarget(Object.create(null));
 /** One element in a linked list of the entries that a draft has opened. */
 interface Opened {
   readonly entry: Entry;
-  /** The entry's value before it was opened. A rollback restores it. */
+  /** The entry's value before it was opened. It is restored if the command is undone. */
   readonly before: unknown;
   readonly earlier: Opened | undefined;
 }
 
 abstract class TableDraft extends Draft<Table> {
   /**
-   * The opened entries, newest first. Most drafts open one or two, and for those a linked list is smaller than an
-   * array.
+   * The opened entries, newest first. Most drafts open only one or two entries, and a linked list of that length takes
+   * less memory than an array.
    */
   #opened: Opened | undefined = undefined;
 
@@ -98,8 +100,8 @@ abstract class TableDraft extends Draft<Table> {
 }
 
 /**
- * Whether a key that the object lacks is looked up on `Object.prototype`. `__proto__` never is, so that
- * `state.users[name].age = 3` cannot write to `Object.prototype`.
+ * Whether a key that is missing from the object is inherited from `Object.prototype`. `__proto__` is never inherited.
+ * Otherwise `state.users[name].age = 3` would modify `Object.prototype` when `name` is `'__proto__'`.
  */
 const isInherited = ({ kind }: Table, key: string | symbol) =>
   kind === 'object' && key !== '__proto__' && key in Object.prototype;
@@ -139,8 +141,8 @@ export class ObjectDraft extends TableDraft {
 }
 
 /**
- * The draft of a Map or Set. It is a proxy and not a subclass, because native code would silently see a subclass as
- * empty. For a proxy, such code throws.
+ * The draft of a Map or Set. It is a proxy, not a subclass of Map or Set. Native code bypasses overridden methods, so
+ * it would silently treat an instance of a subclass as empty. Given a proxy, native code throws instead.
  */
 export class CollectionDraft extends TableDraft {
   get(_target: object, key: string | symbol): unknown {
@@ -194,8 +196,8 @@ export class CollectionDraft extends TableDraft {
   }
 
   /**
-   * Returns an iterator that behaves like a native one: it sees added entries, skips deleted ones, and survives
-   * `break`.
+   * Returns an iterator that behaves like that of a native Map or Set. It visits entries that are added during the
+   * iteration, skips those that are deleted, and can be resumed after a `break`.
    */
   iterate<T>(pick: (entry: Entry) => T): IterableIterator<T> {
     let seen: Entry | undefined;
@@ -236,7 +238,10 @@ function getOrInsert(draft: CollectionDraft, key: unknown, make: (key: unknown) 
   return draft.read(draft.node.find(key));
 }
 
-/** Wraps `methods` for calls on a draft's proxy. Methods that the native class lacks in this Node.js are left out. */
+/**
+ * Wraps `methods` so that they can be called on a draft's proxy. Leaves out the methods that `prototype` does not have
+ * in this version of Node.js.
+ */
 function methodsLike(prototype: object, methods: Record<string | symbol, Method>): Map<string | symbol, unknown> {
   const names = Reflect.ownKeys(methods).filter((name) => name in prototype);
   return new Map(

@@ -1,6 +1,6 @@
 /**
- * Converts between text and bytes. Most texts are short and ASCII, and for those a loop is faster than a call into
- * Node.js.
+ * Converts between text and bytes for the value encoding of typed machines. Most texts are short and ASCII, and for
+ * those a JavaScript loop is faster than a call into Node.js.
  */
 
 export const SHORT_TEXT = 64;
@@ -13,7 +13,7 @@ const FEW_BYTES = 16;
  */
 const CODES = Array.from({ length: SHORT_TEXT + 1 }, (_, length) => Array.from({ length }, () => 0));
 
-/** Decodes short ASCII text. Returns undefined if the bytes are more than `SHORT_TEXT`, or not all ASCII. */
+/** Decodes short ASCII text. Returns undefined if `length` exceeds `SHORT_TEXT`, or if any byte is not ASCII. */
 export function shortAsciiAt(bytes: Uint8Array, start: number, length: number): string | undefined {
   if (length > SHORT_TEXT) return undefined;
   const codes = CODES[length]!;
@@ -83,8 +83,8 @@ let pool = new ArrayBuffer(POOL_BYTES);
 let poolUsed = 0;
 
 /**
- * Copies the first `length` bytes. Small copies share a pooled `ArrayBuffer`, because allocating one costs more than
- * the copying. A copy keeps its whole pool alive, so it should not be kept for long.
+ * Copies the first `length` bytes. Small copies share a pooled `ArrayBuffer`, because allocating a buffer costs more
+ * than the copying. A copy keeps the whole pooled buffer alive, so do not keep it for long.
  */
 export function pooledCopy(bytes: Uint8Array, length: number): Uint8Array {
   if (length > POOL_BYTES / 8) return new Uint8Array(bytes.subarray(0, length));

@@ -1,7 +1,7 @@
 /**
  * One transaction on a `Store`, which is one run of a command or query. It hands out the drafts (draft.ts) through
- * which the handler sees the state. When the handler ends, it either turns the changes into stored nodes, or undoes
- * them.
+ * which the handler sees the state. When the handler ends, the transaction either turns the changes into stored nodes
+ * (nodes.ts), or undoes them.
  */
 import { keepShape } from '../../../base/keep-shape.ts';
 import { build, checkDepth, copy } from './build.ts';
@@ -13,7 +13,7 @@ import { Container, copyOf, type Entry, Leaf, List, type Stored, type Table } fr
 import { CollectionDraft, ObjectDraft } from './table-drafts.ts';
 import { checkValue, unwrap } from './walk.ts';
 
-/** One element in the undo log of entries that were added to or removed from tables, newest first. */
+/** Records that an entry was added to or removed from a table. These records form an undo list, newest first. */
 interface Relinked {
   readonly table: Table;
   readonly entry: Entry;
@@ -48,10 +48,12 @@ export class Transaction implements Scope {
   }
 
   /**
-   * Converts a value that the command has left in the state into its stored form, so that the state is a tree again.
-   * Native objects are copied into new nodes. An existing node is reused in the first place where it is found, so
-   * moving it is cheap, and is copied in every further place. All places are found, because a command can only get a
-   * node by reading the slot that held it, and the commit visits all such slots.
+   * Converts a value that the command has left in the state into its stored form. Plain JavaScript objects are copied
+   * into new nodes.
+   *
+   * The state must remain a tree, even if the command has put one node in several places. So an existing node is reused
+   * in the first place where it is found, which makes moving it cheap, and is copied in every further place. No place
+   * is missed: a command can only get a node by reading the slot that held it, and the commit visits all such slots.
    */
   settle(value: unknown, depth: number): Stored {
     if (isPrimitive(value)) return value;
@@ -72,7 +74,10 @@ export class Transaction implements Scope {
     return node as List | Table;
   }
 
-  /** Throws if a query has changed a Date or byte array. These are no proxies, so a write shows only afterwards. */
+  /**
+   * Throws if a query has changed a Date or byte array. Handlers get these as copies rather than proxies, so a write
+   * can only be detected afterwards.
+   */
   refuseChangedLeaves(): void {
     for (const { leaf, parent, key } of this.#leaves) if (leaf.changed) throw readOnly(parent?.pathTo(key) ?? 'state');
   }
@@ -91,7 +96,7 @@ export class Transaction implements Scope {
   #undoLinks(): void {
     for (let change = this.#relinked; change !== undefined; change = change.earlier) {
       const { table, entry, wasLinked } = change;
-      if (entry.linked === wasLinked) continue; // A stack overflow prevented the recorded change.
+      if (entry.linked === wasLinked) continue; // The change was recorded, but a stack overflow then prevented it.
       if (wasLinked) table.link(entry);
       else table.unlink(entry);
     }

@@ -1,6 +1,7 @@
 /**
- * Walks and validates values during a transaction. Such a value may mix native objects, drafts (the proxies that
- * handlers see) and nodes (the stored form behind drafts). The functions here treat all three alike.
+ * Walks and validates the values that a handler of a typed machine works with. Such a value may mix ordinary
+ * JavaScript ("native") objects, drafts (the proxies that handlers see) and nodes (the stored form behind drafts). The
+ * functions here treat all three alike.
  */
 
 import { UnstorableValue } from './format.ts';
@@ -71,7 +72,8 @@ export function checkValue(value: unknown, depth = 0): void {
 }
 
 /**
- * This is a separate function, because with the closure inside `checkValue`, V8 would allocate even for a primitive.
+ * Checks the children of a container. If this closure were inside `checkValue`, V8 would allocate memory on each call
+ * of `checkValue`, even for a primitive.
  */
 function checkEntries(container: object, kind: ContainerKind, depth: number): void {
   visitEntries(container, kind, (_key, child) => checkValue(child, depth));

@@ -84,13 +84,13 @@ const COPY = 'copy the changed files to the hosts that use them; servers and cli
 /** Prints the directories of new certificates, and warns against copying the key of the authority. */
 export function describeCertified(made: readonly string[], authority: string): void {
   for (const directory of made) print(`made a certificate in ${directory}`);
-  print(`${join(authority, 'ca.key')} can make certificates for anybody: no server needs it, so do not copy it`);
+  print(`${join(authority, 'ca.key')} can sign certificates for anyone; do not copy it, because no server needs it`);
 }
 
 const initCertificates = defineCommand({
   parent,
   name: 'init',
-  summary: 'add TLS to a running cluster: make an authority, and certificates for the scribes and the operator',
+  summary: 'add TLS to a running cluster: create an authority, and certificates for the scribes and the operator',
   examples: ['--cluster data/cluster.json'],
   options: common,
   async run(settings) {
@@ -100,10 +100,10 @@ const initCertificates = defineCommand({
     if (settings.json) printJson({ made });
     else {
       describeCertified(made, authority);
-      print('Connections without certificates are accepted too until these steps are done:');
+      print('Connections without certificates are still accepted until you complete these steps:');
       print('1. make certificates for the workers and clients, and copy the tls directories to their hosts');
-      print('2. restart the scribes one after the other, then the workers, then the clients');
-      print('3. `scriptorium certificate require`, and remove the file `optional` on the other hosts');
+      print('2. restart the scribes one at a time, then the workers, then the clients');
+      print('3. run `scriptorium certificate require`, and remove the file `optional` on the other hosts');
     }
     return EXIT.done;
   },
@@ -145,10 +145,7 @@ const requireCertificates = defineCommand({
     await authority.require();
     await distribute(authority, dirname(settings.cluster));
     if (settings.json) printJson({ required: true });
-    else
-      print(
-        'certificates are required where the file `optional` is gone: remove it from tls directories on other hosts',
-      );
+    else print('certificates are now required; on the other hosts, remove the file `optional` from each tls directory');
     return EXIT.done;
   },
 });
@@ -183,7 +180,7 @@ const makeCertificate = (role: CertifiedRole): Command =>
     },
     async run(settings) {
       const { name: id, days, host } = settings;
-      if (id === undefined) throw badOption('the name is needed');
+      if (id === undefined) throw badOption('a name must be given');
       const { clusterId, scribes } = await readClusterFile(settings.cluster);
       const authority = await openAuthority(settings);
       const directory = settings.outDir ?? join(dirname(settings.cluster), id, 'tls');
@@ -224,7 +221,7 @@ const listCertificates = defineCommand({
     else {
       const cells = rows.map(({ holder, ends, state, hosts: names }) => [holder, ends, state, names.join(' ')]);
       print(formatTable([['holder', 'ends', 'state', 'hosts'], ...cells]));
-      print(`the authority itself ends on ${dayOf(authority.certificate)}`);
+      print(`the authority itself expires on ${dayOf(authority.certificate)}`);
     }
     return EXIT.done;
   },
@@ -233,7 +230,7 @@ const listCertificates = defineCommand({
 const renewCertificates = defineCommand({
   parent,
   name: 'renew',
-  summary: 'renew the certificates beside the cluster file that are in the last third of their life; suits a cron job',
+  summary: 'renew the local certificates that have less than a third of their lifetime left; can be run from cron',
   examples: ['--cluster data/cluster.json'],
   options: { ...common, all: toggle({ description: 'Renew all certificates, including those that are not due yet.' }) },
   async run(settings) {
@@ -253,11 +250,11 @@ const renewCertificates = defineCommand({
     for (const issued of await authority.newest())
       if (['ends soon', 'former authority'].includes(stateOf(issued)))
         note(
-          `${holderOf(issued.name)} ends on ${dayOf(issued.certificate)} and is not below ${root}: ` +
-            'make a new certificate where it is kept',
+          `the certificate of ${holderOf(issued.name)} expires on ${dayOf(issued.certificate)}, ` +
+            `but is not under ${root}; make a new certificate in the place where it is kept`,
         );
     if (endsWithin(authority.certificate, YEAR_MILLIS))
-      note(`the authority ends on ${dayOf(authority.certificate)}: replace it with \`certificate replace-ca\``);
+      note(`the authority expires on ${dayOf(authority.certificate)}; replace it with \`certificate replace-ca\``);
     return EXIT.done;
   },
 });
@@ -274,14 +271,14 @@ const revokeCertificates = defineCommand({
   },
   async run(settings) {
     const { holder } = settings;
-    if (holder === undefined) throw badOption('the holder is needed');
+    if (holder === undefined) throw badOption('a holder must be given, such as client/app');
     const authority = await openAuthority(settings);
     const revoked = await authority.revoke(holder);
     await distribute(authority, dirname(settings.cluster));
     if (settings.json) printJson({ holder, revoked });
     else {
       const count = `${revoked} certificate${revoked === 1 ? '' : 's'}`;
-      print(`withdrew ${count} of ${holder}. Only servers with the new list of withdrawn certificates refuse them:`);
+      print(`revoked ${count} of ${holder}. A server refuses them only once it has the new revocation list:`);
       print(
         `copy ${join(authority.directory, 'revoked')} to the tls directory of each scribe and worker on other hosts`,
       );
@@ -293,7 +290,7 @@ const revokeCertificates = defineCommand({
 const replaceAuthority = defineCommand({
   parent,
   name: 'replace-ca',
-  summary: 'make a new authority that is trusted beside the present one; --finish removes the old authority',
+  summary: 'make a new authority that is trusted in addition to the old one; --finish removes the old authority',
   examples: ['--cluster data/cluster.json'],
   options: {
     ...common,
@@ -307,12 +304,12 @@ const replaceAuthority = defineCommand({
     const authority = settings.finish ? await present.dropFormer() : await present.replace(clusterId);
     for (const { directory } of certificates) await distribute(authority, directory);
     if (settings.json) printJson({ ends: dayOf(authority.certificate) });
-    else if (settings.finish) print(`the former authority is trusted no longer; ${COPY}`);
+    else if (settings.finish) print(`the former authority is no longer trusted; ${COPY}`);
     else {
-      print('made a new authority. Both are trusted until these steps are done:');
+      print('made a new authority. The former authority is also trusted until you complete these steps:');
       print('1. copy the tls directories to the hosts that use them, since every server must know both authorities');
-      print('2. `scriptorium certificate renew --all` makes all certificates anew; copy them again');
-      print('3. `scriptorium certificate replace-ca --finish` removes the former authority; copy once more');
+      print('2. run `scriptorium certificate renew --all` to reissue all certificates, and copy the directories again');
+      print('3. run `scriptorium certificate replace-ca --finish` to remove the former authority, and copy them again');
     }
     return EXIT.done;
   },
@@ -346,7 +343,7 @@ const fromSecret = (parent: string): Command =>
     async run(settings) {
       const { name: id, role, days } = settings;
       const given = peersIn(settings, []);
-      if (id === undefined || given === null) throw badOption('the name, --peers and --secret-file are needed');
+      if (id === undefined || given === null) throw badOption('a name, --peers and --secret-file must be given');
       const { secret, file: cluster } = await askForCluster(given.peers, given.secretFile);
       const name = { clusterId: cluster.clusterId, role, id };
       const root = settings.outDir ?? id;
@@ -357,7 +354,7 @@ const fromSecret = (parent: string): Command =>
       if (before === null ? existsSync(file) : uriOf(before.name) !== uriOf(name))
         throw new ScriptoriumError(
           'NOT_EMPTY',
-          `${root} is for another holder or cluster; remove it, or name another --out-dir`,
+          `${root} belongs to another holder or cluster; remove it, or choose another --out-dir`,
         );
       const { key, certificates, bundle } = await secret.issue({ name, hosts: [], days });
       for (const directory of [root, tls]) makeDirectory(directory);
@@ -368,7 +365,7 @@ const fromSecret = (parent: string): Command =>
       if (settings.json) printJson({ directory: tls, cluster: file, clusterId: cluster.clusterId });
       else
         print(
-          `made a certificate for ${role}/${id} in ${tls}, valid for ${days} days; commands take --cluster ${file}`,
+          `made a certificate for ${role}/${id} in ${tls}, valid for ${days} days; run commands with --cluster ${file}`,
         );
       return EXIT.done;
     },

@@ -1,8 +1,8 @@
 /**
  * `members list | add | remove | replace | moved | quorums`: shows or changes the scribes of a running cluster.
  *
- * The leader carries out a change through the log. A command only requests the change, waits until it is complete, and
- * writes the new addresses of the scribes into the cluster file.
+ * The leader carries out a change through the log. These subcommands only request the change, wait until it is
+ * complete, and write the new addresses of the scribes into the cluster file.
  */
 
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
@@ -53,7 +53,7 @@ const clusterOptions = {
   ...accessOptions,
 };
 const waitSeconds = integer({
-  description: 'How long to wait for the change to complete; the cluster continues the change after that.',
+  description: 'How long to wait for the change to complete; after a timeout, the cluster still continues the change.',
   defaultValue: 600,
   minimum: 1,
   maximum: 600,
@@ -62,7 +62,7 @@ const waitSeconds = integer({
 /** The options that `carryOut` needs, in addition to `clusterOptions`. */
 const changeOptions = {
   allowZoneRisk: toggle({
-    description: 'Make the change even if the cluster then tolerates the loss of a zone less well.',
+    description: 'Make the change even if it leaves the cluster more vulnerable to the loss of a zone.',
   }),
   waitSeconds,
   json,
@@ -78,8 +78,8 @@ const contacts = ({ workers: named, ...settings }: Settings<typeof clusterOption
   readContacts(settings, named);
 
 /**
- * Returns a scribe's state for the table. `another-disk` means that the scribe at the address has another storage uuid
- * than the cluster's configuration lists, for example because its disk was replaced.
+ * Returns a scribe's state for the table. `another-disk` means that the storage uuid of the scribe at the address
+ * differs from the uuid in the cluster's configuration, for example because its disk was replaced.
  */
 const stateOf = ({ storageUuid, status, refusal }: Member): string => {
   if (status === null) return refusal === null ? 'unreachable' : 'refuses';
@@ -136,8 +136,8 @@ async function show(access: Access, { status }: Leader, asJson: boolean): Promis
   for (const { scribeId, refusal } of members) if (refusal !== null) note(`${scribeId} at ${refusal}`);
   for (const member of members.filter((listed) => stateOf(listed) === 'another-disk'))
     note(
-      `${member.scribeId}: the disk ${member.status?.storageUuid} answers there, but is no member and has no vote; ` +
-        `\`members replace --id ${member.scribeId}\` admits it, if the old disk is lost`,
+      `${member.scribeId}: the disk at its address, ${member.status?.storageUuid}, is not a member and has no vote; ` +
+        `if the old disk is lost, run \`members replace --id ${member.scribeId}\` to admit the new one`,
     );
 }
 
@@ -266,7 +266,7 @@ const removeMember = defineCommand({
 const replaceMember = defineCommand({
   parent,
   name: 'replace',
-  summary: "replace a scribe's disk by a new scribe with a blank disk",
+  summary: 'replace a scribe with a new scribe that has a blank disk',
   examples: ['--cluster data/cluster.json --id c --non-voter 127.0.0.1:7104'],
   options: {
     ...clusterOptions,
@@ -280,12 +280,12 @@ const replaceMember = defineCommand({
     return await carryOut(settings, async (configuration, access) => {
       const old = membersOf(configuration).find(({ scribeId }) => scribeId === scribe);
       const where = settings.nonVoter ?? old?.address;
-      if (where === undefined) throw badOption(`--id: no scribe is called ${scribe}; see \`members list\``);
+      if (where === undefined) throw badOption(`--id: no scribe is called ${scribe}; run \`members list\` for the ids`);
       const joining = await joiningMember(where, access, configuration, scribe);
       if (joining.storageUuid === old?.storageUuid)
         throw badOption(
-          `scribe ${scribe} runs on the disk that the configuration names; --non-voter names its replacement, ` +
-            'and `members moved` gives it a new address',
+          `scribe ${scribe} runs on the disk that the configuration names; to replace it, give the address of the ` +
+            'new scribe as --non-voter; to change only its address, run `members moved`',
         );
       return { kind: 'replace', scribeId: scribe, member: joining };
     });
@@ -308,7 +308,7 @@ const moveMembers = defineCommand({
       throw badOption('--scribe id=host:port is needed: the scribe and its new address');
     const access = await contacts(settings);
     const moved = await Promise.all(settings.scribe.map((given) => movedScribe(parseScribe(given), access)));
-    // Update the cluster file first. Workers reread it to find the scribes, and until they do, none can be elected.
+    // Update the cluster file first. Workers reread it to find the scribes, and no worker can be elected until then.
     const addresses = new Set([...moved.map((member) => member.address), ...access.scribes]);
     if (settings.peers.length === 0) await writeContacts(settings.cluster, [...addresses].slice(0, MAX_SCRIBES));
     const known = { ...access, scribes: [...addresses] };
@@ -331,7 +331,7 @@ const setQuorums = defineCommand({
   options: { ...clusterOptions, ...quorumChoice, ...changeOptions },
   async run(settings) {
     const quorums = chosenQuorums(settings);
-    if (quorums === null) throw badOption('--commit-quorum with --vote-quorum is needed, or --majorities');
+    if (quorums === null) throw badOption('give either --commit-quorum with --vote-quorum, or --majorities');
     return await carryOut(settings, async () => ({ kind: 'quorums', quorums }));
   },
 });

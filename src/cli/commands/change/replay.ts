@@ -18,7 +18,7 @@ const options = {
   machine: filePath({ description: 'State-machine module to check.' }),
   machineSettings,
   baseline: filePath({
-    description: 'State-machine module that runs today; its results are compared with those of --machine.',
+    description: 'State-machine module that is deployed now; its results are compared with those of --machine.',
   }),
   baselineSettings: settingsOption({
     description: 'Settings of --baseline; by default the same as --machine-settings.',
@@ -58,8 +58,8 @@ export const replay = defineCommand({
     const { machine, baseline, dir, from, json: asJson } = settings;
     if (machine === undefined) throw badOption('--machine is needed');
     if ([dir, isClusterGiven(settings), from].filter(Boolean).length !== 1)
-      throw badOption('either --dir or --cluster or --from is needed');
-    if (settings.until !== undefined && from === undefined) throw badOption('--until goes with --from');
+      throw badOption('give exactly one of --dir, --cluster and --from');
+    if (settings.until !== undefined && from === undefined) throw badOption('--until requires --from');
     if (settings.baselineSettings !== undefined && baseline === undefined)
       throw badOption('--baseline-settings needs --baseline');
     const ofMachine = readSettings(settings.machineSettings);

@@ -14,12 +14,12 @@ const parent = 'snapshot';
 const takeSnapshotCommand = defineCommand({
   parent,
   name: 'take',
-  summary: 'have a worker take a snapshot now',
+  summary: 'make a worker take a snapshot now',
   examples: ['--cluster data/cluster.json'],
   options: {
     cluster,
     ...accessOptions,
-    compact: toggle({ description: 'Drop the log before the snapshot at once, even if readers still need it.' }),
+    compact: toggle({ description: 'Immediately drop the log up to the snapshot, even if readers still need it.' }),
     json,
   },
   async run({ compact, json: asJson, ...access }) {
@@ -66,7 +66,7 @@ const exportSnapshotCommand = defineCommand({
     cluster,
     ...accessOptions,
     out: outputPath({
-      description: 'Where to write the export: a folder or s3://BUCKET/PREFIX that has no archive yet.',
+      description: 'Where to write the export: a folder or s3://BUCKET/PREFIX. It must not contain an archive yet.',
     }),
     archiveKey: filePath({
       description:
@@ -76,7 +76,7 @@ const exportSnapshotCommand = defineCommand({
     json,
   },
   async run({ out, archiveKey: keyFile, json: asJson, ...access }) {
-    if (out === undefined) throw badOption('--out is needed: the folder to write');
+    if (out === undefined) throw badOption('--out is needed: the folder to write the export to');
     const options = { keyFile, progress: stepProgress() };
     const { id, machine, bytes, dataBlobBytes, warnings } = await exportSnapshot(
       await readContacts(access),

@@ -16,10 +16,10 @@ import { dryRun, statePath } from '../../services/typed/state.ts';
 
 const options = {
   machine: filePath({
-    description: "The new state-machine module. It must be beside the old module on the leader's host.",
+    description: "The new state-machine module. It must be in the old module's directory on the leader's host.",
   }),
   machineSettings: settingsOption({
-    description: 'Settings of the new module: a JSON object, or a file with one; by default the current settings.',
+    description: 'Settings of the new module, as a JSON object or a JSON file; by default the current settings.',
   }),
   replay: toggle({
     description:
@@ -29,7 +29,7 @@ const options = {
     description:
       'Only try the new module on a copy of the state; for a typed machine, print the state before and after.',
   }),
-  path: statePath({ description: 'Which part of the state --dry-run shows, as for `state`.' }),
+  path: statePath({ description: 'Which part of the state --dry-run shows, as in `scriptorium state`.' }),
   cluster,
   workers,
   ...accessOptions,
@@ -43,22 +43,21 @@ export const upgradeCode = defineCommand({
   async run({ machine, machineSettings, replay, dryRun: isDry, path, workers: named, json: asJson, ...access }) {
     if (machine === undefined) throw badOption('--machine is needed');
     if (!existsSync(machine)) throw badOption(`--machine: there is no file ${machine}`);
-    if (isDry && replay) throw badOption('--dry-run does not go with --replay; `scriptorium replay` tries that');
-    if (path !== undefined && !isDry) throw badOption('--path needs --dry-run');
+    if (isDry && replay)
+      throw badOption('--dry-run cannot be combined with --replay; to try a replay, run `scriptorium replay`');
+    if (path !== undefined && !isDry) throw badOption('--path requires --dry-run');
     const given = readSettings(machineSettings);
     const contacts = await readContacts(access, named);
     const { status } = await findLeader(contacts);
     if (status.machine === KEY_VALUE_STORE.name || status.machine === NAMED_LOGS.name)
-      throw badOption(`--machine: these workers run the ${status.machine} of this program, which cannot be replaced`);
+      throw badOption(`--machine: these workers run the built-in ${status.machine}, which cannot be replaced`);
     if (status.engine !== undefined)
-      throw badOption(
-        `--machine: these workers run ${status.machine}; to replace it, restart one worker after the other`,
-      );
+      throw badOption(`--machine: these workers run ${status.machine}; to replace it, restart them one at a time`);
     const settings = given ?? status.machineSettings;
     if (isDry) return await dryRun(contacts, machine, path, asJson, settings);
     const { id, machine: name } = await upgradeMachine(contacts, machine, replay, settings);
     if (asJson) printJson({ machine: name, snapshotIndex: id.index });
-    else print(`${name} runs the code of ${machine} now; a snapshot of its state at entry ${id.index} is stored`);
+    else print(`${name} now runs the code of ${machine}; a snapshot of its state at entry ${id.index} is stored`);
     return EXIT.done;
   },
 });

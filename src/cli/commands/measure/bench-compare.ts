@@ -1,4 +1,4 @@
-/** `bench compare`: puts reports of `bench` side by side, and says which is better, or that the difference is noise. */
+/** `bench compare`: shows reports of `bench` side by side, and says which is better or that the difference is noise. */
 import { readFile, writeFile } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { pageOf } from '../../../ops/web/report-page.ts';
@@ -12,22 +12,22 @@ import { print } from '../../output.ts';
 
 const options = {
   reports: list({ placeholder: 'file', rule: 'a file', test: (path) => path !== '' })({
-    description: 'Two or more reports of `bench --out`. The first is the baseline.',
+    description: 'Two or more reports written by `bench --out`. The first is the baseline.',
   }),
   price: list({
     placeholder: 'price',
     rule: 'a price like 0.94',
     test: (text) => /^[\d.]+$/.test(text) && Number(text) > 0,
   })({
-    description: 'The hourly cost of all hosts, one price for each report; adds the cost of a million writes.',
+    description: 'The hourly cost of all hosts, one price per report. With it, the cost per million writes is shown.',
   }),
   failBelow: share({
     description:
-      "Exit with 5 if a result of a later report is below this share of the baseline's, and the difference is " +
-      'not noise. A latency fails if it is longer by the same factor.',
+      "Exit with status 5 if a result is below this fraction of the baseline's, and the difference is not noise. " +
+      "A latency fails if it exceeds the baseline's divided by this fraction.",
     defaultValue: 0,
   }),
-  html: filePath({ description: 'Write a page with the curves, limits and hardware to this file.' }),
+  html: filePath({ description: 'Write an HTML page with the curves, bottlenecks and hardware to this file.' }),
 };
 
 async function read(file: string): Promise<BenchRun> {
@@ -35,11 +35,14 @@ async function read(file: string): Promise<BenchRun> {
     throw badOption(`cannot read ${file}: ${error.message}`);
   });
   const run = parseRun(text);
-  if (run === null) throw badOption(`${file} is not a report that this version of \`bench --out\` writes`);
+  if (run === null) throw badOption(`${file} is not a report written by this version of \`bench --out\``);
   return run;
 }
 
-/** Returns a distinct name for each report: the base name if that is enough, else the path, else path and position. */
+/**
+ * Returns a distinct name for each report. Uses the files' base names if those are distinct, else their paths if those
+ * are distinct, and else each path with its position in the list.
+ */
 function namesOf(files: readonly string[]): readonly string[] {
   const choices = [files.map((file) => basename(file, '.json')), files];
   return (
@@ -50,21 +53,21 @@ function namesOf(files: readonly string[]): readonly string[] {
 export const benchCompare = defineCommand({
   parent: 'bench',
   name: 'compare',
-  summary: 'put reports side by side, and tell a difference from noise',
+  summary: 'show reports side by side, and distinguish real differences from noise',
   examples: ['small.json large.json --price 0.52,1.03 --html compare.html', 'before.json after.json --fail-below 0.9'],
   operands: ['reports'],
   options,
   async run({ reports, price, failBelow, html }) {
-    if (reports.length < 2) throw badOption('bench compare needs two reports or more');
+    if (reports.length < 2) throw badOption('`bench compare` needs at least two reports');
     if (price.length > 0 && price.length !== reports.length)
-      throw badOption(`--price needs ${reports.length} prices: one for each report, in their order`);
+      throw badOption(`--price must list ${reports.length} prices, one for each report and in the same order`);
     const runs = await Promise.all(reports.map(read));
     const all = namesOf(reports).map((name, at) => ({ name, run: runs[at]!, price: price.map(Number)[at] }));
     if (commonAnswers(all).length === 0)
-      throw badOption('the reports have no answer in common: measure them with the same flags');
+      throw badOption('the reports have no result in common; run `bench` with the same flags for each report');
     // The workloads `synthetic` and `append` are comparable, because neither gives a state machine real work to do.
     const workloads = new Set(runs.map(({ steps }) => steps[0]!.load.workload.replace('synthetic', 'append')));
-    if (workloads.size > 1) throw badOption(`the reports measure different work: ${[...workloads].join(' and ')}`);
+    if (workloads.size > 1) throw badOption(`the reports measure different workloads: ${[...workloads].join(' and ')}`);
     const page = comparisonOf(all);
     const failures = failBelow === 0 ? [] : failuresOf(all, failBelow);
     print(

@@ -1,10 +1,10 @@
 /**
- * `bench`: measures how fast a cluster is, and finds what limits it. The cluster is either a running one, or a
- * temporary one that the command starts and removes.
+ * `bench`: measures how fast a cluster is, and finds what limits it. It measures either a running cluster, or a
+ * temporary cluster that it starts and removes.
  *
  * A run follows one of three plans:
  * - A search, the default, raises the rate of writes to find the highest rate that meets the `--p99` latency.
- * - Fixed loads, such as `--outstanding` or `--rate`, are measured exactly as the user gives them.
+ * - Fixed loads are measured exactly as the user specifies them, with options such as `--outstanding` or `--rate`.
  * - `--sustain` keeps one heavy load running for many minutes.
  *
  * This file turns the options into a plan and a subject (the system under test). src/tools/bench does the measuring.
@@ -93,15 +93,15 @@ const options = {
   }),
   workload: choice({
     description:
-      'append: commands that are only counted; synthetic: entries that no state machine sees; set: commands to ' +
-      'the key-value store; kv: SET through the Redis protocol; journal: the storage alone, without a cluster; ' +
-      'auto: set with --against, synthetic for a running cluster, otherwise append.',
+      'append: commands that the state machine only counts; synthetic: entries that no state machine sees; set: ' +
+      'commands to the key-value store; kv: SET through the Redis protocol; journal: the storage alone, without a ' +
+      'cluster; auto: `set` with --against, `synthetic` for a running cluster, otherwise `append`.',
     defaultValue: 'auto',
     choices: ['auto', 'append', 'synthetic', 'set', 'kv', 'journal'],
   }),
   ...machineOptions,
   cluster: filePath({
-    description: 'Cluster file: measure this running cluster; by default a temporary cluster is started.',
+    description: 'Cluster file of a running cluster to measure; by default a temporary cluster is started.',
   }),
   workers: addresses({ description: 'Addresses of the workers of a running cluster, if there is no cluster file.' }),
   tls,
@@ -121,8 +121,8 @@ const options = {
   }),
   outstanding: integers({
     description:
-      'Instead of searching, measure with this many calls in flight. Several numbers are measured in turn, as ' +
-      'for --batch and --value-bytes.',
+      'Instead of searching, measure with this many calls in flight. If this option, --batch or --value-bytes has ' +
+      'several numbers, each is measured in turn.',
     minimum: 1,
     maximum: 100_000,
   }),
@@ -159,15 +159,15 @@ const options = {
   reader: toggle({ description: 'Also measure how long a write takes to reach a reader that follows the log.' }),
   verify: choice({
     description:
-      'Read everything back at the end. auto: only after fixed loads, and except for kv only on a temporary ' +
-      'cluster and for at most a minute of load.',
+      'Read all writes back at the end. auto: only after fixed loads; workloads other than kv also require a ' +
+      'temporary cluster and at most a minute of load.',
     defaultValue: 'auto',
     choices: ['auto', 'always', 'never'],
   }),
   dir: directoryPath({
     description:
-      'Directory for the temporary cluster, on the disk to measure; by default the temporary directory, or the ' +
-      'current one if that is in memory.',
+      "Directory for the temporary cluster, on the disk to measure; by default the system's temporary directory, or " +
+      'the current directory if the temporary one is in memory.',
   }),
   scribeCount: integer({
     description: 'Number of scribes in the temporary cluster.',
@@ -193,8 +193,8 @@ export const defaultDiskDirectory = async (): Promise<string> =>
   (await statfs(tmpdir())).type === TMPFS ? process.cwd() : tmpdir();
 
 /**
- * Free space that a benchmark needs. The logs and snapshots of three scribes take two thirds of it; the rest is a
- * margin for other programs.
+ * Free disk space that a benchmark needs, in GiB. The logs and snapshots of three scribes take two thirds of this
+ * space. The last third is a margin for other programs.
  */
 const NEEDED_GIB = 3;
 
@@ -205,7 +205,7 @@ export async function checkSpace(directory: string): Promise<void> {
   if (free === null || free >= NEEDED_GIB * 2 ** 30) return;
   throw new ScriptoriumError(
     'NO_SPACE',
-    `${directory} has less than ${NEEDED_GIB} GiB free: nothing was measured; give another --dir`,
+    `${directory} has less than ${NEEDED_GIB} GiB free, so nothing was measured; choose another --dir`,
   );
 }
 
@@ -216,15 +216,15 @@ const isFixed = ({ outstanding, rate, against, reader, sustain: minutes }: Bench
   minutes === undefined && (outstanding.length > 0 || rate !== undefined || against.length > 0 || reader);
 
 /**
- * Returns what `--allow-log-growth` permits on a running cluster. Fixed loads may grow the log and the archive. A
- * search or a sustained load may grow only the archive, because it would fill the disks of a cluster that takes no
- * snapshots.
+ * Returns what `--allow-log-growth` permits on a running cluster. The load stays permanently in the cluster's archive,
+ * and also in its log if the cluster takes no snapshots. For fixed loads, the option permits both. For a search or a
+ * sustained load, it permits only the archive to grow, because these plans write enough to fill the scribes' disks.
  */
 const allowedGrowth = (settings: BenchSettings) => settings.allowLogGrowth && (isFixed(settings) || 'of the archive');
 
 /**
- * Returns one load for each combination of value size, batch size and calls in flight, with the defaults of the plan. A
- * search uses only the value size and batch size of each load.
+ * Returns one load for each combination of value size, batch size and calls in flight. Options that the user has not
+ * given get the plan's defaults. A search uses only the value size and batch size of each load.
  */
 function stepsOf(settings: BenchSettings): Step[] {
   const { rate = null, warmupSeconds, sustain: minutes } = settings;
@@ -272,9 +272,9 @@ function workloadOf(settings: BenchSettings): WorkloadName {
 const isJoined = (settings: BenchSettings): boolean => namesCluster(settings) || settings.redis !== undefined;
 
 /**
- * True if the writes are read back at the end. With `--verify auto` that happens only after fixed loads. Keys of the
- * `kv` workload can always be read. Other workloads read the whole log, which needs a temporary cluster and a short
- * run.
+ * True if the writes are read back at the end. With `--verify auto`, that happens only after fixed loads. The `kv`
+ * workload is then always verified, because it only has to read its keys. The other workloads must read the whole log,
+ * so they are verified only on a temporary cluster and after a short run.
  */
 function isVerified(settings: BenchSettings): boolean {
   const { verify, seconds = 10, warmupSeconds, workload } = settings;
@@ -357,14 +357,16 @@ function checkPlan(settings: BenchSettings): void {
   const { p99, sustain: minutes, seconds, against, reader, verify } = settings;
   if (p99 !== undefined && (minutes !== undefined || isFixed(settings)))
     throw badOption(
-      '--p99 is for the search: it goes with none of --outstanding, --rate, --against, --reader, --sustain',
+      '--p99 is for a search; it cannot be combined with --outstanding, --rate, --against, --reader or --sustain',
     );
   if (minutes !== undefined && (stepsOf(settings).length > 1 || seconds !== undefined || against.length > 0 || reader))
-    throw badOption('--sustain keeps one load up: it goes with no list of loads, --seconds, --against or --reader');
+    throw badOption(
+      '--sustain runs a single load; it cannot be combined with a list of loads, --seconds, --against or --reader',
+    );
   if (settings.rate !== undefined && settings.outstanding.length > 1)
-    throw badOption('--rate takes one --outstanding: the most calls that may be in flight');
+    throw badOption('with --rate, --outstanding must be a single number: the maximum number of calls in flight');
   if (!isFixed(settings) && verify === 'always')
-    throw badOption('--verify always needs --outstanding or --rate: a search or --sustain writes too much');
+    throw badOption('--verify always requires --outstanding or --rate: a search or --sustain writes too much data');
 }
 
 /** Checks the options before the benchmark starts, so that an invalid option does not waste a long measurement. */
@@ -377,20 +379,20 @@ async function check(settings: BenchSettings): Promise<void> {
   const shapesLoad = settings.workload !== 'auto' || [against, batch, valueBytes].flat().length > 0;
   if (workload === 'machine' && (shapesLoad || reader || verify === 'always'))
     throw badOption(
-      '--machine goes with none of --workload, --against, --batch, --value-bytes, --reader, --verify always',
+      '--machine cannot be combined with --workload, --against, --batch, --value-bytes, --reader or --verify always',
     );
-  if (redis !== undefined && workload !== 'kv') throw badOption('--redis goes with --workload kv');
+  if (redis !== undefined && workload !== 'kv') throw badOption('--redis requires --workload kv');
   if (isRunning && workload !== 'machine' && workload !== 'set' && workload !== 'synthetic')
-    throw badOption(`${flag} goes with --workload synthetic or set${workload === 'kv' ? '; for kv give --redis' : ''}`);
-  if (workload === 'synthetic' && !isRunning) throw badOption('--workload synthetic goes with --cluster');
+    throw badOption(`${flag} requires --workload synthetic or set${workload === 'kv' ? '; for kv, use --redis' : ''}`);
+  if (workload === 'synthetic' && !isRunning) throw badOption('--workload synthetic requires --cluster');
   if (settings.reader && (workload === 'kv' || isRunning))
-    throw badOption('--reader needs a log of its own: it goes neither with --workload kv nor with a running cluster');
+    throw badOption('--reader needs a log of its own; it cannot be combined with --workload kv or a running cluster');
   if (verify === 'always' && isRunning)
     throw badOption('--verify always needs a temporary cluster: it reads the whole log of the scribes');
   checkPlan(settings);
   for (const { batch, valueBytes, outstanding } of stepsOf(settings)) {
     if (verify === 'always' && workload === 'kv' && batch * outstanding > KEYS)
-      throw badOption(`--verify always with --workload kv needs at most ${KEYS} commands in flight`);
+      throw badOption(`--verify always with --workload kv allows at most ${KEYS} commands in flight`);
     try {
       checkCommands(new Array<Uint8Array>(batch).fill(keyValueWorkload(valueBytes)(0)));
     } catch (error) {
@@ -442,7 +444,8 @@ async function measureMachine(
 }
 
 /**
- * Runs the whole benchmark in this process, and returns its report. On a fleet, measure-job.ts calls this on a host.
+ * Runs the whole benchmark in this process, and returns its report. If the load runs on a host of a fleet,
+ * measure-job.ts calls this function there.
  */
 export async function measureAll(settings: BenchSettings, context: RunContext): Promise<BenchRun> {
   const parentDirectory = settings.dir ?? (await defaultDiskDirectory());
@@ -460,9 +463,9 @@ export async function measureAll(settings: BenchSettings, context: RunContext): 
       others,
     });
   } finally {
-    // If the system has failed under load, the cleanup fails too. That must not lose the report of the failure.
+    // If the system has failed under load, the cleanup fails too. Catch that error, so that the report is not lost.
     await allEnded([subject, ...others].map((opened) => opened.close())).catch((error: Error) =>
-      context.note(`what was written may not have been removed: ${error.message}`),
+      context.note(`the cleanup failed, so some of the benchmark's data may remain: ${error.message}`),
     );
   }
 }

@@ -3,7 +3,8 @@
  *
  * A fleet is a cluster that `fleet up` has installed on other hosts. Load from the user's machine would mostly measure
  * the network path to those hosts. So the measurement runs on a host of the fleet: this file starts the hidden command
- * `measure-job` there over ssh, and reads progress and report from its output. Any other cluster is measured from here.
+ * `measure-job` there over ssh, and reads the progress and the report from its output. Any other cluster is measured
+ * from the user's machine.
  */
 
 import { parse } from 'node:path';
@@ -28,14 +29,14 @@ const SAVE_SECONDS = 20;
 export const loadOn: Option<string | undefined> = {
   kind: 'single',
   placeholder: 'host',
-  description: `For a fleet: the host that makes the load, or "${HERE}" for this machine; by default the leader's host.`,
+  description: `For a fleet: the host that runs the load, or "${HERE}" for this machine; by default the leader's host.`,
   defaultValue: undefined,
   parse: (given) => (typeof given === 'string' && given !== '' ? given : refuse(given, `a host, or ${HERE}`)),
 };
 
 export const allowLogGrowth = toggle({
   description:
-    "Allow load that stays for good: in the cluster's archive, or in its log if the cluster takes no snapshots.",
+    "Allow a load that stays permanently in the cluster's archive, or in its log if the cluster takes no snapshots.",
 });
 
 /** Connects a measurement to its user, whether it runs locally or over ssh: the stop signal, and the output. */
@@ -109,10 +110,10 @@ async function findLead(fleet: Fleet): Promise<Host | null> {
 /** Returns the host that `--load-on` names, or null without that flag. Refuses options that only work locally. */
 function namedHost({ hosts }: Fleet, { dir, against = [], loadOn: wanted }: Placed): Host | null {
   if (dir !== undefined || against.length > 0)
-    throw badOption(`--dir and --against are about this machine: on a fleet they need --load-on ${HERE}`);
+    throw badOption(`--dir and --against apply to this machine, so with a fleet they require --load-on ${HERE}`);
   const named = hosts.find(({ name }) => name === wanted) ?? null;
   if (named !== null || wanted === undefined) return named;
-  throw badOption(`--load-on: the fleet has ${hosts.map(({ name }) => name).join(', ')}, not ${wanted}`);
+  throw badOption(`--load-on: the fleet has no host ${wanted}; use one of ${hosts.map(({ name }) => name).join(', ')}`);
 }
 
 /** Copies the user's module to the host as a bundle, and returns its path there. A built-in machine is not copied. */
@@ -152,17 +153,17 @@ async function runJob(host: Host, job: Job, context: RunContext): Promise<unknow
   if (last.error !== undefined)
     throw new ScriptoriumError(last.error.code, printable(`on ${host.name}: ${last.error.message}`));
   // If the job never began, the file may hold the report of an earlier job, so it must not be read.
-  if (hasBegun) context.note(`${job.command}: the connection to ${host.name} has ended; fetching what was measured`);
+  if (hasBegun) context.note(`${job.command}: the connection to ${host.name} was closed; fetching the saved report`);
   const saved = hasBegun ? await savedResult(host, job.file) : null;
   if (saved !== null) return saved;
   const remedy = hasBegun
-    ? `if the load still runs, it saves its report on that host in ${job.file}`
-    : 'or give --load-on';
+    ? `if the load is still running, it will save its report in ${job.file} on that host`
+    : 'to use another host, pass --load-on';
   if (signal.aborted)
-    throw new ScriptoriumError('ABORTED', `told to stop: the load on ${host.name} ends, and there is no report`);
+    throw new ScriptoriumError('ABORTED', `interrupted: the load on ${host.name} is stopping, and there is no report`);
   throw new ScriptoriumError(
     'UNREACHABLE',
-    `the load on ${host.name} has sent no report (${lastLines(stderr)}): see fleet status; ${remedy}`,
+    `the load on ${host.name} has sent no report (${lastLines(stderr)}); check \`fleet status\`; ${remedy}`,
   );
 }
 
@@ -178,7 +179,7 @@ export async function measureWhereAsked<Settings extends Placed, Result>(
 ): Promise<Result> {
   const fleet = settings.cluster === undefined ? null : await Fleet.beside(settings.cluster);
   if (fleet === null && (settings.loadOn ?? HERE) !== HERE)
-    throw badOption('--load-on needs --cluster with the cluster file of a fleet; elsewhere, run this on that host');
+    throw badOption("--load-on requires --cluster with a fleet's cluster file; otherwise run the command on that host");
   const line = progressLine();
   let isOpen = false;
   const endLine = (): void => {
@@ -206,7 +207,7 @@ export async function measureWhereAsked<Settings extends Placed, Result>(
     if (host === null)
       throw new ScriptoriumError(
         'NO_LEADER',
-        'no host reports a leader, so nothing was measured: see `fleet status`, or give --load-on',
+        'no host reports a leader, so nothing was measured; check `fleet status`, or choose a host with --load-on',
       );
     context.note(`${command}: the load is made on ${host.name}${host === lead ? ', which leads' : ''}`);
     const there = {

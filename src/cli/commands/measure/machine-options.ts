@@ -10,10 +10,10 @@ export const machineOptions = {
   }),
   machineSettings,
   calls: filePath({
-    description: 'For --machine: a module that exports `commands` (inputs for the load) and `invariants`.',
+    description: 'Module that exports `commands` (inputs for the load) and `invariants`; needs --machine.',
   }),
   allowRandomCommands: toggle({
-    description: 'Let the commands of --machine permanently change the state of a running cluster.',
+    description: 'Allow the load of --machine on a running cluster, whose state it changes permanently.',
   }),
 };
 

@@ -1,7 +1,7 @@
 /**
  * `measure-job`: a hidden command that runs the measurement of `bench` or `tune` on a host of a fleet (a cluster that
- * `fleet up` has installed). load-host.ts starts it over ssh, and reads progress and report from its output as lines of
- * JSON.
+ * `fleet up` has installed). load-host.ts starts the command over ssh. The command prints its progress and its final
+ * report as lines of JSON, which load-host.ts reads.
  */
 
 import { rm } from 'node:fs/promises';
@@ -22,7 +22,7 @@ const send = (line: JobLine): void => printJson(line);
 async function measure({ version, command, settings, file, names }: Job): Promise<unknown> {
   if (version !== VERSION)
     throw badOption(
-      `the installed scriptorium has version ${VERSION}, not ${version}: nothing was measured; run fleet upgrade`,
+      `this host has scriptorium ${VERSION}, not ${version}: nothing was measured; run \`scriptorium fleet upgrade\``,
     );
   // A failed write to standard output means that the ssh connection has ended, so the load must stop.
   const unread = new AbortController();

@@ -7,7 +7,7 @@ import { formatCount, formatMicros, formatTable, print, printJson } from '../../
 
 const options = {
   dir: directoryPath({
-    description: 'A directory on the disk; a scratch file is made and removed there.',
+    description: 'Directory on the disk to measure; a temporary file is created there and then removed.',
     defaultValue: '.',
   }),
   writes: integer({
@@ -35,7 +35,7 @@ function describe({ fileSystem, durabilityWarning, directIo, alignment, rows }: 
   );
   const heading = ['write mode', 'in flight', 'block', 'p50', 'p99', 'writes/s', 'MB/s'];
   const volume = `${fileSystem}, direct I/O ${directIo ? 'yes' : 'no'}, alignment ${alignment}`;
-  const warning = durabilityWarning === null ? '' : `\nNot to be relied on: ${durabilityWarning}.`;
+  const warning = durabilityWarning === null ? '' : `\nWarning: writes may not be durable: ${durabilityWarning}.`;
   return `${volume}${warning}\n\n${formatTable([heading, ...cells])}`;
 }
 

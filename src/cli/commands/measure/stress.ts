@@ -3,8 +3,8 @@
  * guarantees.
  *
  * The target is a temporary local cluster, a fleet (a cluster that `fleet up` has installed on other hosts), or any
- * other running cluster, into which no faults are injected. This file checks the options, opens the target and writes
- * the report. The faults and the checks are in src/tools/stress.
+ * other running cluster. Faults are injected only into the first two. This file checks the options, opens the target
+ * and writes the report. The faults and the checks are in src/tools/stress.
  */
 import { mkdir, readdir, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
@@ -69,7 +69,7 @@ const options = {
   }),
   faults: choices({
     description:
-      'Faults to inject; by default all that need not mount a file system, or on a fleet all that its hosts ' +
+      'Faults to inject; by default all faults that do not mount a file system, or on a fleet all that its hosts ' +
       'support',
     choices: [...FAULT_NAMES, 'none'],
   }),
@@ -83,7 +83,7 @@ const options = {
   embedded: toggle({ description: 'Run three applications that call startNode, instead of scribes and workers.' }),
   allowReboot: toggle({
     description:
-      'Let the fault power-loss force all hosts of a fleet to reboot, including everything else that runs on them.',
+      'Allow the power-loss fault to force a reboot of all hosts of a fleet, which affects everything that runs there.',
   }),
   cluster: filePath({
     description: 'Cluster file: write to this running cluster and check it; faults are injected only if it is a fleet.',
@@ -124,7 +124,7 @@ const PROGRESS_LINES = 20;
 async function makeEmpty(directory: string): Promise<void> {
   await making(directory, mkdir(directory, { recursive: true }));
   if ((await readdir(directory)).length > 0)
-    throw new ScriptoriumError('NOT_EMPTY', `${directory} holds files; --out-dir names another directory`);
+    throw new ScriptoriumError('NOT_EMPTY', `${directory} is not empty; choose another directory with --out-dir`);
 }
 
 const lineOf = ({ name, description, startSeconds, endSeconds, longestGapMillis }: FaultRecord): string =>
@@ -169,7 +169,7 @@ async function experiment(
   return result.faultCount < faultCount || result.acknowledged < writes ? EXIT_CODES.unknown : EXIT_CODES.valid;
 }
 
-/** Returns the faults that `--faults` names, which are empty without the flag. Returns null for `--faults none`. */
+/** Returns the faults that `--faults` names, an empty list if the flag is absent, or null for `--faults none`. */
 function namedFaults(
   { faults, cluster, allowReboot, embedded }: Settings<typeof options>,
   machine: UserMachine | null,
@@ -181,12 +181,12 @@ function namedFaults(
   }
   if (named.length === faults.length) return named;
   if (cluster === undefined || named.length > 0 || allowReboot)
-    throw badOption('--faults none needs --cluster, and goes with no other fault, nor with --allow-reboot');
+    throw badOption('--faults none requires --cluster, and cannot be combined with other faults or --allow-reboot');
   return null;
 }
 
 /**
- * Returns the fleet into which faults are to be injected, or null if the target is no fleet or gets no faults. Throws
+ * Returns the fleet into which to inject faults, or null if the target is not a fleet or gets no faults. Throws
  * BAD_OPTION if the options ask for faults that the target does not support.
  */
 async function fleetToStress(settings: Settings<typeof options>, machine: UserMachine | null): Promise<Fleet | null> {
@@ -195,11 +195,11 @@ async function fleetToStress(settings: Settings<typeof options>, machine: UserMa
   if (faults === null) return null;
   const fleet = cluster === undefined ? null : await Fleet.beside(cluster);
   if (fleet !== null) return fleet;
-  if (allowReboot) throw badOption('--allow-reboot needs the --cluster of a fleet, made by `scriptorium fleet up`');
+  if (allowReboot) throw badOption('--allow-reboot requires --cluster to name a fleet made by `scriptorium fleet up`');
   if (cluster !== undefined && faults.length > 0)
     throw badOption(
-      `--faults: ${cluster} is not of a fleet, made by \`scriptorium fleet up\`, so its hosts are unknown; ` +
-        'leave out --faults, and make them yourself',
+      `--faults: ${cluster} does not belong to a fleet made by \`scriptorium fleet up\`, so its hosts are unknown; ` +
+        'leave out --faults, and inject the faults yourself',
     );
   const mounting = faults.find((name) => MOUNTING_FAULTS.includes(name));
   const obstacle = mounting === undefined ? null : noLazyDisk();
@@ -213,9 +213,9 @@ async function fleetToStress(settings: Settings<typeof options>, machine: UserMa
 function logWorkloads({ workloads, cluster }: Settings<typeof options>): (typeof LOG_WORKLOADS)[number][] {
   const named = LOG_WORKLOADS.filter((name) => workloads.includes(name));
   if (named.length > 0 && workloads.includes('store'))
-    throw badOption('--workloads store goes with no other: it needs another state machine');
+    throw badOption('--workloads store cannot be combined with other workloads, which need a different state machine');
   if (named.length > 0 && cluster !== undefined)
-    throw badOption(`--workloads ${named.join()} does not go with --cluster: it starts a cluster of its own`);
+    throw badOption(`--workloads ${named.join()} cannot be combined with --cluster: it starts its own cluster`);
   return named;
 }
 
@@ -242,7 +242,7 @@ async function openTarget(
   if (fleet !== null) await healFleet(fleet);
   const { contacts, tls: certificates } = await reachCluster({ cluster, workers: [], tls: settings.tls });
   const joined = await joinCluster(cluster, contacts, certificates, machine);
-  const onLeftOut = (fault: FaultName, reason: string): void => note(`left out: ${fault}: ${reason}`);
+  const onLeftOut = (fault: FaultName, reason: string): void => note(`skipping the fault ${fault}: ${reason}`);
   const target =
     fleet === null
       ? joined
@@ -254,14 +254,14 @@ async function openTarget(
           onLeftOut,
           onWaiting: note,
         });
-  if (fleet === null) note('this run makes no faults: inject them yourself while it runs');
+  if (fleet === null) note('this run injects no faults; inject them yourself while it runs');
   if (machine?.canSnapshot ?? fleet !== null) {
-    note('taking a snapshot, so that no restart or replay has to go through earlier loads');
+    note('taking a snapshot, so that restarts and replays can skip the entries written before this run');
     const compacted = takeSnapshot(contacts).then((snapshot) => compactLog(contacts, snapshot));
     await compacted.catch(async (error) => {
       if (machine === null) return; // without a snapshot, restarts just take longer
       await target.end();
-      throw withOutcome(error, 'No call was sent: without a snapshot, the replay could meet commands of earlier code');
+      throw withOutcome(error, 'No call was sent: without a snapshot, the replay could include commands of older code');
     });
   }
   if (machine === null)
@@ -281,15 +281,15 @@ export const stress = defineCommand({
   async run(settings) {
     const { seconds, seed: chosen, faults, cluster, outDir, experiment: repeated, writes, faultCount } = settings;
     if (cluster !== undefined && repeated !== 'none')
-      throw badOption('--experiment does not go with --cluster: it starts a cluster of its own');
+      throw badOption('--experiment cannot be combined with --cluster: it starts its own cluster');
     if (settings.embedded && (cluster !== undefined || repeated !== 'none'))
-      throw badOption('--embedded goes with neither --cluster nor --experiment');
+      throw badOption('--embedded cannot be combined with --cluster or --experiment');
     const seed = chosen ?? Math.floor(random() * 2 ** 32);
     if (settings.machine !== undefined && (settings.workloads.length > 0 || repeated !== 'none'))
-      throw badOption('--machine goes with neither --workloads nor --experiment');
+      throw badOption('--machine cannot be combined with --workloads or --experiment');
     const machine = await machineOf(settings, seed);
     if (machine?.invariants.length === 0)
-      note('only the replay is checked: the module of --calls can export `invariants`');
+      note('only the replay is checked; to check more, export `invariants` from the module given as --calls');
     if (repeated !== 'none') return await experiment(repeated, { writes, faultCount, seed });
     const named = logWorkloads(settings);
     const workloads = named.length === 0 ? {} : { workloads: await loadLogWorkloads(named) };

@@ -2,8 +2,8 @@
  * Stores the setting that `tune --apply` has chosen in the `settings.toml` of a fleet (a cluster that `fleet up` has
  * installed), and copies that file to the hosts. The setting then survives restarts.
  *
- * The file is copied by the code of `fleet upgrade`, which would also roll out any other pending change. Therefore each
- * function first checks that the hosts are up to date.
+ * The copying reuses the code of `fleet upgrade`, which would also roll out any other pending change. Therefore the
+ * functions here first check that the hosts are up to date.
  */
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,9 +18,7 @@ import { note, printable } from '../../output.ts';
 
 const progress: Progress = (host, text) => note(printable(`${host.name}: ${text}`));
 
-/**
- * Returns the real path of `settings.toml`. If that file is a symbolic link, replacing it must not replace the link.
- */
+/** Returns the path of `settings.toml` with symbolic links resolved, so that a save replaces the file, not a link. */
 function pathOf({ home }: Fleet): string {
   const path = join(home, 'settings.toml');
   return existsSync(path) ? realpathSync(path) : path;
@@ -49,16 +47,16 @@ export async function checkStorable(fleet: Fleet): Promise<void> {
 
 /** Writes `setting` into `settings.toml`, and copies the file to the hosts without restarting the servers. */
 export async function store(fleet: Fleet, setting: Setting): Promise<void> {
-  await checkStorable(fleet).catch(failWith('The setting is in force, but not in settings.toml'));
+  await checkStorable(fleet).catch(failWith('The setting is in effect, but was not saved in settings.toml'));
   await replaceFile(pathOf(fleet), textWith(fleet, setting));
   await upgradeWithoutRestart(fleet, progress).catch(
-    failWith('The setting is in force and in settings.toml; `fleet upgrade` brings that file to all hosts'),
+    failWith('The setting is in effect and saved in settings.toml; run `fleet upgrade` to copy that file to all hosts'),
   );
 }
 
 /**
- * Removes the settings of `tune` from `settings.toml`, and restarts the servers one by one. The restart is needed
- * because a server that started with a tuned setting does not know the previous value.
+ * Removes the settings that `tune` stored from `settings.toml`, and restarts the servers one by one. The restart is
+ * needed because a server that started with a tuned setting does not know the previous value.
  */
 export async function removeStored(fleet: Fleet): Promise<void> {
   await assertUpgraded(fleet).catch(failWith('Nothing was changed'));
@@ -66,6 +64,6 @@ export async function removeStored(fleet: Fleet): Promise<void> {
   if (withoutTuned(text) === text) return;
   await replaceFile(pathOf(fleet), withoutTuned(text));
   await fleetUpgrade(fleet, progress).catch(
-    failWith('settings.toml is as before tune; `fleet upgrade` puts it in force'),
+    failWith('The tuned settings were removed from settings.toml; run `fleet upgrade` to apply that change'),
   );
 }

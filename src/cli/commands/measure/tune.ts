@@ -49,7 +49,9 @@ import { checkStorable, failWith, removeStored, store } from './tune-fleet.ts';
 const target: Option<Goal> = {
   kind: 'single',
   placeholder: 'goal',
-  description: `The highest throughput within a latency limit, such as 'p99<2ms', or ${MAX_THROUGHPUT} (default).`,
+  description:
+    "What to tune for: the highest throughput within a latency limit, such as 'p99<2ms', " +
+    `or ${MAX_THROUGHPUT} (default).`,
   defaultValue: null,
   parse: (given) => {
     const goal = typeof given === 'string' ? parseGoal(given) : undefined;
@@ -68,7 +70,7 @@ const options = {
       'Apply the best setting to the running cluster, measure again, and keep the setting unless it is worse.',
   }),
   undo: toggle({
-    description: 'Measure nothing, and undo everything that --apply has set; a fleet restarts its servers one by one.',
+    description: 'Undo everything that --apply has set, without measuring. In a fleet, servers restart one by one.',
   }),
   ...machineOptions,
   tls,
@@ -76,8 +78,8 @@ const options = {
   allowLogGrowth,
   dir: directoryPath({
     description:
-      'Directory on the disk to measure; by default the temporary directory, or the current one if that is in ' +
-      'memory.',
+      'Directory on the disk to measure; by default the temporary directory, or the current directory if the ' +
+      'temporary one is in memory.',
   }),
   seconds: integer({
     description: 'Approximate duration.',
@@ -99,7 +101,7 @@ const options = {
   transport,
   allowBuffered,
   out: outputPath({ description: 'Write the report to this file, as JSON.' }),
-  html: filePath({ description: 'Write the report as a page with charts to this file.' }),
+  html: filePath({ description: 'Write the report to this file, as an HTML page with charts.' }),
 };
 
 function printReport(report: TuneReport): void {
@@ -137,8 +139,8 @@ async function diskFor({ dir }: TuneSettings): Promise<string> {
 }
 
 /**
- * Starts the system that is to be tuned, or connects to it. `use` in the result puts a setting in force for a
- * measurement.
+ * Starts the system that is to be tuned, or connects to it. The returned object's `use` function applies a setting
+ * temporarily, for one measurement.
  */
 async function openSubject(settings: TuneSettings, machine: UserMachine | null, context: RunContext): Promise<Tunable> {
   if (settings.journal) {
@@ -149,7 +151,7 @@ async function openSubject(settings: TuneSettings, machine: UserMachine | null, 
   if (settings.cluster !== undefined) {
     const { contacts, tls: certificates } = await reachCluster({ ...settings, workers: [] });
     const { use } = await serversOf(contacts, settings.apply);
-    await use(null); // fails before any load if the caller may not change settings
+    await use(null); // applies no setting, but fails before any load if the user is not allowed to change settings
     const cluster = await joinCluster(
       contacts,
       certificates,
@@ -162,13 +164,13 @@ async function openSubject(settings: TuneSettings, machine: UserMachine | null, 
       workload: workload ?? 'synthetic',
       isRunning: true,
       use,
-      // Closing goes on if the reset fails: on a server that does not answer, a temporary setting expires by itself.
+      // Close even if resetting the settings fails. A server that does not answer lets its temporary setting expire.
       close: () => use(null).then(cluster.close, cluster.close),
     };
   }
   if (machine?.canSnapshot === false && !settings.allowLogGrowth)
     throw badOption(
-      '--machine takes no snapshots, so its log may fill the disk: give --allow-log-growth to accept that',
+      '--machine takes no snapshots, so its log may fill the disk: pass --allow-log-growth to accept that',
     );
   const mode = 'embedded';
   const parentDirectory = await diskFor(settings);
@@ -202,7 +204,9 @@ async function openSubject(settings: TuneSettings, machine: UserMachine | null, 
 async function keepOnServers(settings: TuneSettings, setting: Setting | null): Promise<void> {
   const { contacts } = await reachCluster({ ...settings, workers: [] });
   const servers = await serversOf(contacts, true);
-  await servers.keep(setting).catch(failWith('Other servers may have changed: see status, or run tune --undo'));
+  await servers
+    .keep(setting)
+    .catch(failWith('Other servers may have changed their settings: check `status`, or run `tune --undo`'));
 }
 
 interface Tuned {
@@ -222,9 +226,9 @@ export async function measureTuning(settings: TuneSettings, context: RunContext)
   try {
     note(
       settings.cluster === undefined
-        ? `tune: keeps the disk and the processors busy for about ${seconds} s; Ctrl-C shows what is known by then`
+        ? `tune: keeps the disk and the processors busy for about ${seconds} s; press Ctrl-C for the results so far`
         : `tune: keeps the cluster busy for about ${seconds} s; its settings are restored ` +
-            (settings.apply ? 'unless a better one is confirmed' : 'however this ends'),
+            (settings.apply ? 'afterwards, unless a better setting is confirmed' : 'afterwards, even on a failure'),
     );
     const onFailure = (error: unknown): number => failures.push(error);
     const keep = settings.apply ? (setting: Setting) => keepOnServers(settings, setting) : undefined;
@@ -245,16 +249,16 @@ export const tune = defineCommand({
   async run(settings) {
     const { out, html, cluster, journal, dir, apply, undo } = settings;
     if (cluster !== undefined && (journal || dir !== undefined))
-      throw badOption('--journal and --dir do not go with --cluster, which has its own disks');
+      throw badOption('--journal and --dir cannot be combined with --cluster: a running cluster uses its own disks');
     if (journal && settings.machine !== undefined)
       throw badOption('--journal has no state machine: leave out --machine');
-    if (apply && undo) throw badOption('--apply and --undo do not go together');
+    if (apply && undo) throw badOption('--apply cannot be combined with --undo');
     if ((apply || undo) && cluster === undefined) throw badOption('--apply and --undo need --cluster');
     const fleet = apply || undo ? await Fleet.beside(cluster!) : null;
     if (undo) {
       if (fleet !== null) await removeStored(fleet);
       await keepOnServers(settings, null);
-      print('the servers no longer have any setting from tune --apply');
+      print('the servers no longer have any setting from `tune --apply`');
       return EXIT.done;
     }
     await checkWritable([out, html]);
@@ -263,18 +267,18 @@ export const tune = defineCommand({
     let { report, failure } = await measureWhereAsked('tune', settings, signal, measureTuning).catch((error) => {
       const isLost = fleet !== null && ['UNREACHABLE', 'ABORTED'].includes(error?.code);
       throw isLost
-        ? withOutcome(error, 'If a setting was kept by then, status shows it; settings.toml is unchanged')
+        ? withOutcome(error, 'A setting may already have been applied: check `status`. settings.toml is unchanged')
         : error;
     });
     try {
       if (fleet !== null && report.applied?.kind === 'kept') {
         await store(fleet, report.abRun!.setting);
         report = { ...report, applied: { ...report.applied, kind: 'stored' } };
-        // Send the setting again: a server that restarted before the new file arrived has lost it.
+        // Send the setting again: a server that restarted before it got the new settings.toml has lost the setting.
         await keepOnServers(settings, report.abRun!.setting).catch(() =>
           note(
-            'not every server has confirmed the setting again: a server that lacks the setting gets it at its next ' +
-              'start',
+            'not every server has confirmed the stored setting: a server that does not use it yet will load it at ' +
+              'its next start',
           ),
         );
       }

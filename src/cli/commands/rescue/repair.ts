@@ -1,8 +1,9 @@
 /**
  * `repair`: shows how to repair the directory of a stopped scribe or an embedded log. Files change only with `--apply`.
  *
- * There are two repairs. A damaged segment header is restored from its second copy, which loses nothing. A cut ends the
- * journal before a damaged place, and loses everything after that place; the operator must name the cut with `--cut`.
+ * There are two kinds of repair. A damaged segment header is restored from its second copy, which loses nothing. A
+ * "cut" truncates the journal before the damage, and loses everything from there on. So the operator must request a cut
+ * explicitly, with `--cut`.
  */
 import { withCutMark } from '../../../storage/cut-mark.ts';
 import {
@@ -20,11 +21,10 @@ import { formatTable, note, print, printJson } from '../../output.ts';
 import { describeVerdict, failureToJson } from '../watch/inspect.ts';
 
 const options = {
-  dir: directoryPath({ description: "A scribe's directory that no process has open." }),
+  dir: directoryPath({ description: 'Directory of a stopped scribe; no process may have it open.' }),
   apply: toggle({ description: 'Carry out the listed repairs; without this flag nothing is changed.' }),
   cut: cutPlace({
-    description:
-      'Cut the log off at this place, which must be the place that `repair` lists together with what would be lost.',
+    description: 'Truncate the log at this place. It must be the place that `repair` lists, along with what is lost.',
   }),
   json,
 };
@@ -46,7 +46,7 @@ function describeLoss({ loses }: Cut): string {
   const found = [
     ...batches,
     ...loses.values.map((sublog) => `a value of sublog ${sublog}`),
-    ...loses.cuts.map((sublog) => `a cut of the tail of sublog ${sublog}`),
+    ...loses.cuts.map((sublog) => `a truncation of the tail of sublog ${sublog}`),
     ...(loses.votes ? ['a term or vote'] : []),
   ];
   const read = found.length === 0 ? 'none of these bytes can be read' : `the readable part holds ${found.join(', ')}`;
@@ -63,18 +63,16 @@ function advise(plan: RepairPlan): string {
     if (plan.damage.length > 0 && isOnlyCopy)
       return 'the log opens, but its damaged entries cannot be read: drop those entries, or restore a backup';
     if (plan.damage.length > 0)
-      return 'the directory opens; the damaged batches can only be fetched from other scribes, while this scribe runs';
+      return 'the directory opens; start the scribe, so that it can fetch the damaged batches from other scribes';
     return plan.headers.length > 0
-      ? 'the directory opens; a header can be restored'
+      ? 'the directory opens; restore its damaged segment header with --apply'
       : 'nothing: the directory opens as it is';
   }
   if (isOnlyCopy)
-    return `restore a backup${plan.cut === null ? '' : ', or cut: that undoes writes that may have been acknowledged'}`;
+    return `restore a backup${plan.cut === null ? '' : ', or use --cut, which may undo acknowledged writes'}`;
   if (plan.cut === null)
     return 'this directory cannot be repaired: use a new directory; the other scribes of the cluster have the entries';
-  return (
-    'a scribe of a cluster is better replaced by a new one: ' + 'after a cut, only `unsafe-recover` takes its directory'
-  );
+  return 'replace this scribe with a new one if you can: after a cut, only `unsafe-recover` accepts its directory';
 }
 
 function printPlan(plan: RepairPlan): void {
@@ -114,16 +112,16 @@ export const repair = defineCommand({
       return opens(plan) ? EXIT.done : EXIT.foundWrong;
     }
     const carryOut = () => repairAnyDirectory(dir, place);
-    // After a cut, a scribe may lack entries that it has acknowledged. A mark in its directory keeps it from starting
-    // again.
+    // A cut may remove entries that the scribe has acknowledged, so the scribe must never rejoin its cluster. A mark in
+    // its directory prevents it from starting.
     const cutsScribe = place !== null && plan.identity?.scribeId !== DURABLE_LOG_OWNER;
     const repaired = await (cutsScribe ? withCutMark(dir, carryOut) : carryOut());
-    if (cutsScribe) note('no scribe starts on this directory any more; `unsafe-recover` makes a new cluster from it');
+    if (cutsScribe) note('a scribe can no longer start on this directory; `unsafe-recover` makes a cluster from it');
     const after = await planRepair(dir);
     if (asJson) printJson({ ...planToJson(after), repaired });
     else {
       for (const segment of repaired.headers) print(`restored a header of ${segment}`);
-      for (const name of repaired.setAside) print(`set aside what was cut off in ${name}`);
+      for (const name of repaired.setAside) print(`saved the data that was cut off as ${name}`);
       printPlan(after);
     }
     return opens(after) ? EXIT.done : EXIT.foundWrong;

@@ -9,7 +9,7 @@ import { print, printJson } from '../../output.ts';
 
 const options = {
   index: integer({
-    description: "Index of the entry, as error messages and the workers' logs give it.",
+    description: "Index of the entry to skip, as shown in error messages and in the workers' logs.",
     minimum: 1,
     maximum: Number.MAX_SAFE_INTEGER,
   }),
@@ -24,10 +24,10 @@ export const skip = defineCommand({
   examples: ['--cluster data/cluster.json --index 1042'],
   options,
   async run({ index, workers: named, json: asJson, ...access }) {
-    if (index === undefined) throw badOption('--index is needed');
+    if (index === undefined) throw badOption('--index is required');
     await skipEntry(await readContacts(access, named), index);
     if (asJson) printJson({ skipped: index });
-    else print(`all workers skip entry ${index}; if it is a command, its caller gets an error`);
+    else print(`all workers will skip entry ${index}; if it is a command, its caller will get an error`);
     return EXIT.done;
   },
 });

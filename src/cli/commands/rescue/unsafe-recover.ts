@@ -1,5 +1,5 @@
 /**
- * `unsafe-recover`: makes a new cluster from the remaining scribes and the archive, after a quorum is lost for ever.
+ * `unsafe-recover`: makes a new cluster from the remaining scribes and the archive, after a quorum is permanently lost.
  *
  * Acknowledged entries may be lost, so the command takes two runs. The first run only prints a plan. The second run
  * must repeat the cluster's id and the plan's confirmation code, and is refused if the plan has changed in the
@@ -31,7 +31,7 @@ const options = {
     description: 'Second confirmation: the code that is printed with the plan.',
   }),
   fromArchive: archiveSource({
-    description: 'The archive of the lost cluster; by default the archive that its log names.',
+    description: 'The archive of the lost cluster; by default the archive that is recorded in its log.',
   }),
   withoutArchive: toggle({ description: 'Do not use the archive, and lose whatever only the archive has.' }),
   archiveKey,
@@ -46,7 +46,7 @@ const options = {
 /** Prints what the plan takes from the archive. `through` is the last entry that the new cluster would have. */
 function printArchive({ archive, through }: RecoveryPlan): void {
   if (archive === null) {
-    print('no archive would be used; if the cluster had one, --from-archive names it');
+    print('no archive would be used; if the cluster had one, specify it with --from-archive');
     return;
   }
   print(`the archive ${archive.url} would be used; it ends at entry ${archive.lastIndex}`);
@@ -84,7 +84,7 @@ function printPlan(plan: RecoveryPlan): void {
   for (const { index, term, knownBy } of missing)
     print(
       `entry ${index} of term ${term}, which ${knownBy} knows to be committed, is not in that log; ` +
-        `to go on with the log of ${knownBy}, name that directory alone`,
+        `to use the log of ${knownBy} instead, pass only its directory to --from`,
     );
   if (!isBeyondChosen && through.index < tail.index)
     print(
@@ -92,11 +92,11 @@ function printPlan(plan: RecoveryPlan): void {
         `with all later entries up to ${tail.index}`,
     );
   if (through.index > committed)
-    print(`entries ${committed + 1} to ${through.index} are kept; whether they were committed is not known here`);
+    print(`entries ${committed + 1} to ${through.index} are kept, although it is unknown whether they were committed`);
   if (dataBlobs.found > 0)
-    print(`${dataBlobs.found} data blobs would be copied; a block that nobody can read stays unreadable`);
+    print(`${dataBlobs.found} data blobs would be copied; a block that is damaged in every copy stays unreadable`);
   if (dataBlobs.lost > 0) print(`${dataBlobs.lost} data blobs have no copy left: reads of their records would fail`);
-  print('whatever was acknowledged after that and is on lost scribes alone would be lost for ever');
+  print('any later entries that were acknowledged and exist only on the lost scribes would be lost permanently');
   print('to recover, run this command again with --into DIR and these confirmations:');
   print(`  --confirm-cluster ${identity.clusterId} --confirm-plan ${confirmation}`);
 }
@@ -117,10 +117,10 @@ export const unsafeRecover = defineCommand({
       json: asJson,
     } = settings;
     if (withoutArchive && fromArchive !== undefined)
-      throw badOption('--from-archive and --without-archive exclude each other');
-    if (from.length === 0) throw badOption('--from is needed, once for each scribe that is left');
+      throw badOption('--from-archive cannot be combined with --without-archive');
+    if (from.length === 0) throw badOption('--from is needed, once for each remaining scribe');
     const given = [into, confirmCluster, confirmPlan].filter((value) => value !== undefined).length;
-    if (given > 0 && given < 3) throw badOption('--into, --confirm-cluster and --confirm-plan go together');
+    if (given > 0 && given < 3) throw badOption('--into, --confirm-cluster and --confirm-plan must be given together');
     const { wanted: own } = await readArchiveOptions(archiveIn(settings));
     const reading = { keyFile: settings.archiveKey, progress: stepProgress() };
     const plan = await planRecovery(from, buffered, { ...reading, archiveUrl: withoutArchive ? null : fromArchive });
@@ -130,7 +130,7 @@ export const unsafeRecover = defineCommand({
       return EXIT.done;
     }
     if (confirmCluster !== plan.chosen.identity.clusterId)
-      throw badOption(`--confirm-cluster: the directories are of cluster ${plan.chosen.identity.clusterId}`);
+      throw badOption(`--confirm-cluster: the directories belong to cluster ${plan.chosen.identity.clusterId}`);
     if (confirmPlan !== plan.confirmation)
       throw badOption('--confirm-plan: the plan is now different from what was confirmed');
     const file = await recover(plan, into, buffered, { ...reading, own: own ?? undefined, hold: settings.hold });

@@ -11,7 +11,9 @@ import { print, printJson } from '../../output.ts';
 
 const options = {
   machine: filePath({ description: 'The state-machine module. It may be TypeScript.' }),
-  out: outputPath({ description: 'The module to write, ending in .js or .mjs. Its types are written beside it.' }),
+  out: outputPath({
+    description: 'The module to write; it must end in .js or .mjs. Its type declarations go in the same directory.',
+  }),
   json,
 };
 
@@ -25,7 +27,7 @@ export const build = defineCommand({
     if (out === undefined) throw badOption('--out is needed');
     const built = await writeBuiltMachine({ module: machine, out });
     if (asJson) printJson(built);
-    else print(`${out} has the state machine with the hash ${built.hash}; import it in place of ${machine}`);
+    else print(`built the state machine into ${out}, with the hash ${built.hash}; import it in place of ${machine}`);
     return EXIT.done;
   },
 });

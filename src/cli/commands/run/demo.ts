@@ -22,7 +22,7 @@ const options = {
     maximum: 3600,
     unit: 'seconds',
   }),
-  outstanding: integer({ description: 'Calls in flight at any time.', defaultValue: 512, minimum: 1, maximum: 10_000 }),
+  outstanding: integer({ description: 'Number of calls in flight.', defaultValue: 512, minimum: 1, maximum: 10_000 }),
   valueBytes: integer({
     description: 'Size of each value.',
     defaultValue: 256,
@@ -30,11 +30,17 @@ const options = {
     maximum: 65_536,
     unit: 'bytes',
   }),
-  basePort: integer({ description: 'Base port.', defaultValue: 7400, minimum: 1, maximum: 65_300, unit: 'port' }),
+  basePort: integer({
+    description: 'The servers listen on ports above this one.',
+    defaultValue: 7400,
+    minimum: 1,
+    maximum: 65_300,
+    unit: 'port',
+  }),
   transport,
 };
 
-/** Number of durable writes with which the speed of the disk alone is measured. */
+/** Number of durable writes in the disk probe, which measures the speed of the disk without the cluster. */
 const PROBE_WRITES = 300;
 
 function latencyRows({ latencyMicros }: Demonstration['recorded']): (readonly string[])[] {
@@ -50,7 +56,7 @@ function latencyRows({ latencyMicros }: Demonstration['recorded']): (readonly st
 }
 
 /**
- * Prints the measurements. Throughput and median latency are also shown as multiples of the values for `disk` alone.
+ * Prints the measurements. Throughput and median latency are also shown relative to the disk probe's results, `disk`.
  */
 function printResult({ recorded, leaderBefore, leaderAfter, readBack }: Demonstration, disk: Disk | null): void {
   const ratio = (value: number, alone = 0): string => (alone > 0 ? `${(value / alone).toFixed(1)} ×` : '');

@@ -1,6 +1,6 @@
 /**
  * `dev`: runs a whole cluster on this machine for development, with one child process per server. When the user saves
- * the state machine's module, the new code is deployed. When `dev` ends, all servers end.
+ * the state machine's module, the new code is deployed. When `dev` exits, all servers stop.
  */
 
 import { existsSync } from 'node:fs';
@@ -36,8 +36,8 @@ import { httpOptions } from '../../services/streams/options.ts';
 
 const REPLAY_PROGRESS_MILLIS = 2000;
 /**
- * How much log is kept behind a snapshot for slow readers. The workers' default is a share of the snapshot interval.
- * `dev` takes snapshots more often, so it sets the amount that workers with the default interval keep.
+ * How much of the log before a snapshot is kept for slow readers. By default a worker keeps a quarter of its snapshot
+ * interval. `dev` uses a much shorter interval, so it explicitly sets the amount that the default interval would give.
  */
 const RETAIN_LOG_MIB = 64;
 
@@ -54,8 +54,8 @@ const options = {
   workerCount: integer({ description: 'Number of workers.', defaultValue: 2, minimum: 1, maximum: MAX_LOCAL_WORKERS }),
   basePort: integer({
     description:
-      'Scribes listen on the ports above this one, and workers from 20 above it; by default the value that the ' +
-      'directory was made with, or 7100.',
+      'Scribes listen on the ports from this port + 1, and workers on those from this port + 20; by default the ' +
+      'value that the directory was created with, or 7100.',
     minimum: 1,
     maximum: 65_535 - 200,
     unit: 'port',
@@ -134,7 +134,7 @@ function printReady(
   const sentinels = workers.flatMap(({ sentinel }) => sentinel ?? []);
   if (sentinels.length > 0) print(`  Sentinels for the name ${sentinelName}: ${sentinels.join(' ')}`);
   print(`  npx scriptorium top --cluster ${clusterFile}`);
-  print(`  what the servers log: ${join(dir, 'logs')}`);
+  print(`  server logs: ${join(dir, 'logs')}`);
   print(`  dashboard: http://${workers[0]?.admin}/`);
 }
 
@@ -149,8 +149,8 @@ function replayProgress(): (replay: Replay) => void {
 }
 
 /**
- * Resolves when a worker leads. Rejects if a server exits first, for example a worker that finds the snapshot of
- * another state machine.
+ * Resolves when a worker leads. Rejects if a server exits before that. For example, a worker exits if it finds a
+ * snapshot that a different state machine has made.
  */
 function serving({ processes, workers }: LocalCluster, signal: AbortSignal): Promise<object> {
   const failures = [...processes].map(async ([id, server]) => {
@@ -211,12 +211,12 @@ export const dev = defineCommand({
     const { wanted } = await readArchiveOptions(archiveIn(settings));
     const isNew = !existsSync(clusterFileIn(settings.dir));
     const why = isNew && wanted !== null ? await whyNotEmptyStart(wanted.url, settings.startEmptyBeside) : null;
-    if (why !== null) throw new ScriptoriumError('CHANGE_REFUSED', `nothing was made in ${settings.dir}: ${why}`);
+    if (why !== null) throw new ScriptoriumError('CHANGE_REFUSED', `nothing was created in ${settings.dir}: ${why}`);
     const stopped = waitForStopSignal();
     const { dir, scribeCount: scribes, workerCount: workers, basePort, allowBuffered: buffered } = settings;
     const timeout = flag('--election-timeout-millis', settings.electionTimeoutMillis);
     const snapshots = ['--snapshot-log-mib', `${settings.snapshotLogMib}`, '--retain-log-mib', `${RETAIN_LOG_MIB}`];
-    // An existing cluster starts with one worker, which replays the log faster if it need not share the processors.
+    // In an existing cluster, start only one worker at first. It replays the log faster with the processors to itself.
     const atOnce = isNew ? workers : 1;
     const cluster = await openLocalCluster({
       directory: dir,
@@ -251,7 +251,7 @@ export const dev = defineCommand({
         if (settings.json) printJson({ ready: true, ...described });
         else printReady(described, cluster.clusterFile, settings);
         for (const [id, { pid, exited }] of cluster.processes)
-          void exited.then(({ code, signal }) => note(`${id} (pid ${pid}) ended: ${signal ?? code}`));
+          void exited.then(({ code, signal }) => note(`${id} (pid ${pid}) exited: ${signal ?? code}`));
         if (settings.machine !== undefined && settings.machine !== 'scriptorium/logs')
           reloader = await reloadOnSave(cluster, settings.machine, settings.machineSettings);
         await stopped;

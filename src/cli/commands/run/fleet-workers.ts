@@ -20,7 +20,7 @@ export const workerOptions = {
   machine: machineOption,
   machineSettings,
   httpPort: integer({
-    description: 'Port of each worker for Durable Streams over HTTPS; needs --machine and --http-tokens.',
+    description: 'Port on which each worker serves Durable Streams over HTTPS; needs --machine and --http-tokens.',
     minimum: 1024,
     maximum: 65_535,
   }),
@@ -33,7 +33,10 @@ export const workerOptions = {
 
 type Given = Settings<typeof workerOptions> & { readonly outDir: string; readonly port: number | undefined };
 
-/** Returns the flags for the workers, and the contents of the files that the flags name, by their path on a host. */
+/**
+ * Returns the command-line flags for the workers, and the files to which those flags refer. `files` maps each file's
+ * path on a host to its content.
+ */
 async function flagsAndFiles(given: Given) {
   const { machine, httpPort, httpTokens, archive, archiveKey, outDir } = given;
   const workerFlags: Record<string, string> = {
@@ -42,12 +45,13 @@ async function flagsAndFiles(given: Given) {
     ...(archive !== undefined && { '--archive': archive }),
   };
   const files: Record<string, string> = {};
-  // Adds a file to copy, and the flag that names it. With `whyFixed`, the file must not differ from an earlier run's.
+  // Adds a file to copy to the hosts, and a flag with the file's path. Pass `whyFixed` if the file must stay as an
+  // earlier `fleet up` left it. That text ends the error message if the file differs.
   const bring = (flag: string, name: string, text: string, whyFixed?: string): void => {
     const path = `files/${name}`;
     const here = join(outDir, 'files', name);
     if (whyFixed !== undefined && existsSync(here) && readFileSync(here, 'utf8') !== text)
-      throw badOption(`${flag} is not what this fleet was made with, and nothing was changed: ${whyFixed}`);
+      throw badOption(`${flag} differs from what this fleet was created with, so nothing was changed; ${whyFixed}`);
     workerFlags[flag] = path;
     files[path] = text;
   };
@@ -58,13 +62,13 @@ async function flagsAndFiles(given: Given) {
         '--machine',
         `${parse(machine).name}.mjs`,
         await portableModule(machine),
-        '`upgrade-code` changes the code',
+        'run `upgrade-code` to change the code',
       );
   }
   if (given.machineSettings !== undefined) {
     if (machine === undefined) throw badOption('--machine-settings needs --machine');
     const text = encodeSettings(readSettings(given.machineSettings)) ?? '{}';
-    bring('--machine-settings', 'machine-settings.json', text, '`upgrade-code` changes the settings');
+    bring('--machine-settings', 'machine-settings.json', text, 'run `upgrade-code` to change the settings');
   }
   if (httpTokens !== undefined) {
     await readTokenFile(httpTokens);
@@ -72,14 +76,14 @@ async function flagsAndFiles(given: Given) {
   }
   if (archiveKey !== undefined) {
     await readKeyFile(archiveKey);
-    bring('--archive-key', 'archive.key', readFileSync(archiveKey, 'utf8'), 'its archive needs the old key');
+    bring('--archive-key', 'archive.key', readFileSync(archiveKey, 'utf8'), 'keep the old key: the archive needs it');
   }
   return { workerFlags, files };
 }
 
 /**
- * Checks the options for the workers, together with the flags of earlier runs and `settings.toml`, and returns them in
- * the form that `fleetUp` takes.
+ * Checks the options for the workers, and returns them in the form that `fleetUp` takes. The check also takes into
+ * account `settings.toml` and the flags that were given to earlier runs of `fleet up`.
  */
 export async function forWorkers(given: Given): Promise<Pick<UpOptions, 'workerFlags' | 'files' | 'archive'>> {
   const { outDir, port = DEFAULT_PORT, httpPort, httpTokens, archive } = given;
@@ -87,10 +91,10 @@ export async function forWorkers(given: Given): Promise<Pick<UpOptions, 'workerF
   const all = { ...(await readFleetFile(outDir))?.workerFlags, ...workerFlags };
   const setting = (key: string) => all[`--${key}`] ?? textInFile(join(outDir, 'settings.toml'), 'worker', key);
   if ((httpPort ?? httpTokens) !== undefined && ['http', 'http-tokens', 'machine'].map(setting).includes(undefined))
-    throw badOption('--http-port and --http-tokens need each other, and --machine scriptorium/logs or a typed machine');
-  if (httpPort === port || httpPort === port + 1) throw badOption(`--http-port: a server has the port ${httpPort}`);
+    throw badOption('HTTP needs --http-port, --http-tokens, and --machine with scriptorium/logs or a typed machine');
+  if (httpPort === port || httpPort === port + 1) throw badOption(`--http-port: a server already uses ${httpPort}`);
   // A relative path would lie in the fleet's folder, which `fleet down` removes.
   if (archive !== undefined && !/^(\/|\w+:\/\/)/.test(archive))
-    throw badOption('--archive needs s3://BUCKET/PREFIX, or the absolute path of a folder that all hosts share');
+    throw badOption('--archive must be s3://BUCKET/PREFIX, or the absolute path of a folder that all hosts share');
   return { workerFlags, files, archive: { url: setting('archive'), keyFile: setting('archive-key') } };
 }

@@ -1,6 +1,6 @@
 /**
  * `fleet up | status | logs | upgrade | down`: installs, watches, upgrades and removes a fleet, which is a cluster on
- * hosts that `ssh` reaches. This file has the options and the output; the work is done by src/tools/fleet.
+ * hosts that are reachable with `ssh`. This file has the options and the output; src/tools/fleet does the work.
  */
 
 import { posix, resolve } from 'node:path';
@@ -34,19 +34,19 @@ const parent = 'fleet';
 
 const sshNames = list({
   placeholder: 'host',
-  rule: 'a host as ssh takes it, like vm1 or admin@10.0.0.1',
+  rule: 'an ssh destination, such as vm1 or admin@10.0.0.1',
   test: (value) => /^\w[\w.@:/[\]-]*$/.test(value),
 });
 
-const cluster = filePath({ description: 'Cluster file that `fleet up` made.', defaultValue: FLEET_CLUSTER_FILE });
+const cluster = filePath({ description: 'Cluster file that `fleet up` created.', defaultValue: FLEET_CLUSTER_FILE });
 
 const progress: Progress = (host, text) => note(printable(`${host.name}: ${text}`));
 
-/** Opens the fleet whose `fleet.json` is beside `clusterFile`. Throws BAD_OPTION if there is none. */
+/** Opens the fleet described by the `fleet.json` next to `clusterFile`. Throws BAD_OPTION if that file is missing. */
 async function open(clusterFile: string): Promise<Fleet> {
   const fleet = await Fleet.beside(clusterFile);
   if (fleet === null)
-    throw badOption(`--cluster: there is no fleet.json beside ${clusterFile}; \`fleet up\` makes one`);
+    throw badOption(`--cluster: there is no fleet.json next to ${clusterFile}; run \`fleet up\` to create a fleet`);
   return fleet;
 }
 
@@ -63,7 +63,7 @@ const up = defineCommand({
   summary: 'install and start a scribe and a worker on each host; run it again to start stopped servers',
   examples: ['--ssh vm1,vm2,vm3 --dir /mnt/nvme'],
   options: {
-    ssh: sshNames({ description: 'The hosts, as ssh takes them.' }),
+    ssh: sshNames({ description: 'The hosts, as you would pass them to `ssh`.' }),
     dir: directoryPath({ description: 'Directory on the hosts in which the fleet creates its folder.' }),
     outDir: directoryPath({
       description: 'Local directory for the cluster file and the certificates.',
@@ -73,15 +73,15 @@ const up = defineCommand({
       description: 'Addresses at which the hosts reach each other, in the order of --ssh; detected by default.',
     }),
     port: integer({
-      description: `Port of the scribes; the workers use the next port. By default ${DEFAULT_PORT}.`,
+      description: `Port of the scribes; ${DEFAULT_PORT} by default. The workers use this port plus 1.`,
       minimum: 1024,
       maximum: 65_534,
     }),
-    sshConfig: filePath({ description: 'Configuration file for ssh, instead of your own.' }),
+    sshConfig: filePath({ description: 'Configuration file for `ssh`, to use instead of the default one.' }),
     zones: identifiers({ description: 'The zone of each host, in the order of --ssh.' }),
     ...workerOptions,
     from: archiveSource({
-      description: 'Restore the new cluster from this archive or export, named as the hosts reach it.',
+      description: 'Restore the new cluster from this archive or export. The URL or path must be valid on the hosts.',
     }),
     hold,
     startEmptyBeside,
@@ -89,10 +89,10 @@ const up = defineCommand({
   },
   async run(settings) {
     const { ssh, dir, outDir, addresses, port, sshConfig, zones, from, hold: holds, replace } = settings;
-    if (holds && from === undefined) throw badOption('--hold goes with --from');
+    if (holds && from === undefined) throw badOption('--hold requires --from');
     if (new Set(ssh).size < ssh.length) throw badOption('--ssh names a host twice');
-    if (ssh.length > MAX_SCRIBES) throw badOption(`--ssh names more than ${MAX_SCRIBES} hosts`);
-    if (dir !== undefined && !/^\/\P{Cc}*$/u.test(dir)) throw badOption('--dir needs an absolute path on the hosts');
+    if (ssh.length > MAX_SCRIBES) throw badOption(`--ssh must name at most ${MAX_SCRIBES} hosts`);
+    if (dir !== undefined && !/^\/\P{Cc}*$/u.test(dir)) throw badOption('--dir must be an absolute path on the hosts');
     const fleet = await fleetUp({
       home: outDir,
       hosts: ssh,
@@ -138,7 +138,8 @@ const status = defineCommand({
     const fleet = await openFormed(settings.cluster);
     const rows = (await onEach(fleet.hosts, (host) => rowsOf(fleet, host))).flat();
     print(formatTable([['host', 'server', 'process', 'pid', 'release', 'supervisor'], ...rows]));
-    if (rows.some((row) => row[2] === 'stopped')) note('`fleet logs` says why a server stopped; `fleet up` starts it');
+    if (rows.some((row) => row[2] === 'stopped'))
+      note('run `fleet logs` to see why a server stopped, and `fleet up` to start it again');
     const host = fleet.hosts.find(({ name }) => rows.some((row) => row[0] === name && row[2] === 'runs'));
     if (host === undefined) return EXIT.environment;
     const { code } = await host.scriptorium(
@@ -166,13 +167,13 @@ const logs = defineCommand({
       minimum: 0,
       maximum: 1_000_000,
     }),
-    follow: toggle({ description: 'Go on printing new lines.' }),
+    follow: toggle({ description: 'Keep printing new lines as they are logged.' }),
   },
   async run({ cluster: clusterFile, id, lines, follow }) {
     const fleet = await openFormed(clusterFile);
     const servers = fleet.servers.filter((server) => id === undefined || server.id === id);
     if (servers.length === 0)
-      throw badOption(`--id: the servers are ${fleet.servers.map((server) => server.id).join(', ')}`);
+      throw badOption(`--id must be one of ${fleet.servers.map((server) => server.id).join(', ')}`);
     const signal = follow ? abortOnStopSignal() : undefined;
     await onEach(
       servers.map(({ host }) => host),
@@ -196,7 +197,7 @@ const upgrade = defineCommand({
   options: { cluster },
   async run(settings) {
     const restarted = await fleetUpgrade(await openFormed(settings.cluster), progress);
-    print(restarted === 0 ? 'all servers run this release already' : `upgraded ${restarted} servers`);
+    print(restarted === 0 ? 'all servers already run this release' : `upgraded ${restarted} servers`);
     return EXIT.done;
   },
 });
@@ -204,12 +205,12 @@ const upgrade = defineCommand({
 const down = defineCommand({
   parent,
   name: 'down',
-  summary: 'stop the servers, and remove all that `fleet up` made',
+  summary: 'stop the servers, and remove everything that `fleet up` created',
   examples: ['--cluster fleet/cluster.json'],
-  options: { cluster, yes: toggle({ description: 'Confirm that the data of the cluster is to be destroyed.' }) },
+  options: { cluster, yes: toggle({ description: "Confirm that you want to destroy the cluster's data." }) },
   async run(settings) {
     await fleetDown(await open(settings.cluster), settings.yes, progress);
-    print('the fleet is removed');
+    print('the fleet was removed');
     return EXIT.done;
   },
 });

@@ -48,10 +48,11 @@ import { describeCertified } from '../change/certificate.ts';
 const MEBIBYTE = 1024 * 1024;
 const NOT_ARCHIVED = 'the new cluster is not archived until its workers are started with --archive';
 const HELD =
-  'the expiry of named logs and the timers of typed machines are held until `scriptorium release`; Redis keys are not';
+  'the expiry of named logs and the timers of typed machines are paused until you run `scriptorium release`; ' +
+  'Redis keys still expire';
 
 const options = {
-  dir: directoryPath({ description: 'Directory to make the cluster (or the one scribe) in.', defaultValue: './data' }),
+  dir: directoryPath({ description: 'Directory for the new cluster or the --only scribe.', defaultValue: './data' }),
   scribe: scribeList({ description: 'Id and address of a scribe of the new cluster; repeat for each.' }),
   cluster: filePath({ description: 'Cluster file of an existing cluster; needs --only.' }),
   from: archiveSource({
@@ -59,7 +60,7 @@ const options = {
   }),
   until,
   withoutLostDataBlobs: toggle({
-    description: 'With --from: go on without damaged or missing data blobs, and name the logs that lose records.',
+    description: 'With --from: skip damaged or missing data blobs, and list the logs that lose records.',
   }),
   hold,
   archiveKey,
@@ -81,9 +82,9 @@ const options = {
     unit: 'MiB',
   }),
   certificates: toggle({
-    description: 'Make certificates even if all scribes are on loopback addresses; otherwise they are made by default.',
+    description: 'Make certificates even if all scribes are on loopback addresses; for others, this is the default.',
   }),
-  insecure: toggle({ description: 'Make no certificates: whoever reaches a server can read and change everything.' }),
+  insecure: toggle({ description: 'Make no certificates: anyone who reaches a server can read and change all data.' }),
   tls,
   allowBuffered,
   json,
@@ -99,7 +100,7 @@ const isLocal = ({ scribes }: ClusterFile): boolean =>
 
 const authorityIn = (directory: string): string => join(directory, 'ca');
 
-/** True if the new cluster gets certificates: by default it does unless all scribes are on loopback addresses. */
+/** True if the new cluster gets certificates. By default it gets them unless all scribes are on loopback addresses. */
 const hasCertificates = (cluster: ClusterFile, { certificates, insecure }: Settings<typeof options>): boolean =>
   certificates || !(insecure || isLocal(cluster));
 
@@ -111,7 +112,7 @@ async function certificatesFor(cluster: ClusterFile, settings: Settings<typeof o
     return await certifyCluster(cluster, dir, authorityIn(dir));
   } catch (error) {
     const next = `scriptorium certificate init --cluster ${join(dir, 'cluster.json')}`;
-    note(`the cluster is complete but for its certificates; \`${next}\` makes those that are missing`);
+    note(`the cluster was created, but some of its certificates are missing; run \`${next}\` to make them`);
     throw error;
   }
 }
@@ -156,7 +157,8 @@ async function createAll(settings: Settings<typeof options>): Promise<Made> {
     return await fromArchive(settings, { url }, (archive, how) => {
       const restore = (vouch?: RestoreOptions['vouch']) =>
         restoreCluster(dir, created, archive, { ...how, own, vouch });
-      // With certificates, workers accept only signed code. So the new authority signs the code that is restored.
+      // In a cluster with certificates, workers accept only signed code. So the new certificate authority must sign
+      // the restored code.
       if (!hasCertificates(created, settings)) return restore();
       const { clusterId } = created;
       makeDirectory(dir);
@@ -172,17 +174,16 @@ async function createAll(settings: Settings<typeof options>): Promise<Made> {
 /** Formats the directory of the scribe `only`, which the cluster file `file` must list. */
 async function formatOne(settings: Settings<typeof options>, file: string, only: string): Promise<Made> {
   const { from: url, dir } = settings;
-  if (settings.scribe.length > 0) throw badOption('--scribe makes a new cluster; it does not go with --cluster');
+  if (settings.scribe.length > 0) throw badOption('--scribe makes a new cluster; it cannot be combined with --cluster');
   if (chosenNumbers(settings) !== null)
-    throw badOption('--commit-quorum and --vote-quorum make a new cluster; `members quorums` changes one');
+    throw badOption('--commit-quorum and --vote-quorum are for a new cluster; to change them, run `members quorums`');
   if (settings.certificates)
-    throw badOption('--certificates makes a new cluster; `certificate init` makes certificates for one');
+    throw badOption('--certificates is for a new cluster; for an existing one, run `certificate init`');
   if (settings.until !== undefined)
-    throw badOption('--until makes a new cluster; with --only, the cluster file says where the old log ends');
+    throw badOption('--until cannot be combined with --only: the cluster file says where the restored log ends');
   const cluster = await readClusterFile(file);
   memberOf(cluster, only); // throws if the cluster has no such scribe
-  // A blank disk must not take the place of a scribe that has run, because it would forget that scribe's votes and
-  // entries.
+  // A scribe that has already run must not get a blank disk, because it would forget its votes and entries.
   await assertNotStarted(
     cluster,
     only,
@@ -191,7 +192,7 @@ async function formatOne(settings: Settings<typeof options>, file: string, only:
   );
   if (url !== undefined) {
     const { restored } = cluster;
-    if (restored === undefined) throw badOption('the cluster did not begin with an archive');
+    if (restored === undefined) throw badOption('--from cannot be used: this cluster was not restored from an archive');
     return await fromArchive(settings, { url, clusterId: restored.clusterId }, (archive, how) =>
       restoreFromArchive(archive, cluster, [{ scribeId: only, directory: dir }], how),
     );
@@ -200,25 +201,24 @@ async function formatOne(settings: Settings<typeof options>, file: string, only:
   return { cluster };
 }
 
-/** Throws BAD_OPTION if options are combined that do not go together. */
+/** Throws BAD_OPTION for an invalid combination of options. */
 function checkTogether(settings: Settings<typeof options>): void {
   const { cluster, only, from } = settings;
-  if ((cluster === undefined) !== (only === undefined)) throw badOption('--cluster and --only go together');
-  if (settings.neverStarted && only === undefined) throw badOption('--never-started goes with --only');
+  if ((cluster === undefined) !== (only === undefined)) throw badOption('--cluster and --only must be given together');
+  if (settings.neverStarted && only === undefined) throw badOption('--never-started requires --only');
   if (settings.tls !== undefined && only === undefined)
-    throw badOption('--tls goes with --only; --certificates makes new ones');
-  if (settings.certificates && settings.insecure) throw badOption('--certificates and --insecure exclude each other');
-  if (from === undefined && settings.withoutLostDataBlobs)
-    throw badOption('--without-lost-data-blobs goes with --from');
+    throw badOption('--tls requires --only; to make new certificates, use --certificates');
+  if (settings.certificates && settings.insecure) throw badOption('--certificates cannot be combined with --insecure');
+  if (from === undefined && settings.withoutLostDataBlobs) throw badOption('--without-lost-data-blobs requires --from');
   if (from === undefined && (settings.until ?? settings.archiveKey) !== undefined)
-    throw badOption('--until and --archive-key go with --from');
+    throw badOption('--until and --archive-key require --from');
   if (settings.hold && (from === undefined || only !== undefined))
-    throw badOption('--hold goes with --from; with --only, the cluster file says whether the cluster is held');
+    throw badOption('--hold requires --from, and cannot be combined with --only, which reads it from the cluster file');
   if (
     (settings.archive ?? settings.archiveDays ?? settings.archiveTiering) !== undefined &&
     (from === undefined || only !== undefined)
   )
-    throw badOption('init takes --archive only with --from, and not with --only; otherwise give it to the workers');
+    throw badOption('--archive requires --from, and cannot be combined with --only; pass it to the workers instead');
 }
 
 /** Returns the result of a restore as `--json` prints it. */
@@ -236,11 +236,12 @@ function describeRestored({ cluster, reached, snapshotIndex, codes }: Restored):
   if (cluster.restored?.coldThrough !== undefined)
     print(`the old records of its named logs are only in its own archive, ${cluster.restored.archive?.url}`);
   for (const { file, hash } of codes)
-    if (cluster.restored?.signatures?.[hash] !== undefined) print(`the new authority vouches for ${file} (${hash})`);
+    if (cluster.restored?.signatures?.[hash] !== undefined)
+      print(`the new certificate authority has signed ${file} (${hash})`);
   if (cluster.restored?.holds === true) print(HELD);
   const code = codes.at(-1);
   if (code !== undefined)
-    print(`its state machine was then ${code.file} (${code.hash}); start the workers with that code`);
+    print(`at that point, its state machine was ${code.file} (${code.hash}); start the workers with that code`);
 }
 
 export const init = defineCommand({
@@ -275,7 +276,7 @@ export const init = defineCommand({
     if (restored !== undefined) describeRestored(restored);
     if (certificates.length > 0) describeCertified(certificates, authorityIn(settings.dir));
     else if (only === undefined && !isLocal(cluster))
-      note('there are no certificates: start every server with --insecure, and let nobody else reach their ports');
+      note('there are no certificates: start every server with --insecure, and block outside access to their ports');
     if (isUnarchived) print(NOT_ARCHIVED);
     return EXIT.done;
   },

@@ -15,22 +15,22 @@ export const node = defineCommand({
     '--dir /data --address a:7101 --peers a:7101,b:7101,c:7101 --secret-file /secret/token',
   ],
   options: {
-    dir: directoryPath({ description: 'Directory for the log; it is made if it is missing.' }),
+    dir: directoryPath({ description: 'Directory for the log. It is created if it does not exist.' }),
     address: address({
       description:
-        "Address at which others reach this node; by default the peer with this host's name, or a loopback port " +
-        'if there are no peers.',
+        "Address at which others reach this node. The default is the entry of --peers with this host's name, or a " +
+        'loopback port if there are no peers.',
     }),
     listen: address({
       description:
-        'Address to listen on; by default --address if that is a loopback address, otherwise its port on all ' +
-        'interfaces.',
+        'Address to listen on. The default is the port of --address on all interfaces, or --address itself if that ' +
+        'is a loopback address.',
     }),
     peers: addresses({
-      description: 'Addresses of all nodes, with or without this one; omit it for a cluster of one node.',
+      description: 'Addresses of all nodes; listing this node is optional. Omit the option for a single-node cluster.',
     }),
     secretFile: filePath({
-      description: 'File with the secret from which all certificates are made; a single node on loopback needs none.',
+      description: 'File with the secret from which all certificates are made. A single node on loopback needs none.',
     }),
     ...storageOptions,
     ...workerOptions,

@@ -47,7 +47,7 @@ import {
 /** Options for how a scribe writes its journal to disk. The command `probe-disk` helps to choose their values. */
 const writeOptions = {
   writeMode: choice({
-    description: 'How blocks are made durable; auto: the first mode that works on this disk.',
+    description: 'How writes are made durable. `auto` picks the first mode that works on this disk.',
     defaultValue: 'auto',
     choices: ['auto', 'io_uring', 'dsync', 'fdatasync'],
   }),
@@ -58,7 +58,7 @@ const writeOptions = {
     maximum: 64,
   }),
   maxBlockBytes: integer({
-    description: 'Largest size of a group commit; a single batch may exceed it.',
+    description: 'Maximum size of a group commit. A single larger batch is written alone.',
     defaultValue: 1 << 20,
     minimum: 64 << 10,
     maximum: 4 << 20,
@@ -78,14 +78,14 @@ function writing(settings: Required<Omit<WriteOptions, 'lingerBytes' | 'windowBy
   return { writeMode, blocksInFlight, maxBlockBytes, lingerMicros };
 }
 
-/** The options for a scribe's storage, which `node` has too. */
+/** The options for a scribe's storage. The command `scriptorium node` uses them too. */
 export const storageOptions = {
   allowBuffered,
   ...writeOptions,
   maxUnarchivedMib: integer({
     description:
-      'Most log that is kept because it is not archived yet; the same limit applies to unneeded data blobs. Less ' +
-      'is kept if the disk runs short.',
+      'Maximum size of the log that is kept only because it is not archived yet. The same limit applies to data ' +
+      'blobs that are kept only for that reason. Less is kept if the disk is nearly full.',
     defaultValue: 16 * 1024,
     minimum: 0,
     maximum: 1024 ** 3,
@@ -93,8 +93,8 @@ export const storageOptions = {
   }),
   maxLocalMib: integer({
     description:
-      'With tiering: when data blobs exceed this size, the oldest are kept only in the archive. At most half of ' +
-      'the disk is used.',
+      'With tiering: when the data blobs on this disk exceed this size, the oldest are kept only in the archive. ' +
+      'They never use more than half of the disk.',
     minimum: 1,
     maximum: 1024 ** 3,
     unit: 'MiB',
@@ -102,17 +102,17 @@ export const storageOptions = {
 };
 
 const options = {
-  dir: directoryPath({ description: 'Directory made by `scriptorium init`, or by --join or --peers.' }),
+  dir: directoryPath({ description: "The scribe's directory, formatted by `scriptorium init`, --join or --peers." }),
   join: filePath({
     description:
-      'Cluster file: format a blank --dir as the non-voter --id, which then waits for `members add` or `members ' +
-      'replace`.',
+      'Cluster file of the cluster to join. A blank --dir is formatted for a non-voter with the id --id, which then ' +
+      'waits for `scriptorium members add` or `scriptorium members replace`.',
   }),
   id: identifier({ description: 'With --join: the id of the new scribe.' }),
   listen: address({
     description:
-      'Address to listen on, which must be a loopback address without certificates; by default the address in ' +
-      'the cluster file beside the directory.',
+      'Address to listen on. Without certificates, it must be a loopback address. The default is the address in ' +
+      'the cluster file next to --dir.',
   }),
   advertise,
   admin,
@@ -179,13 +179,13 @@ export const scribeRole = (settings: OwnSettings, directory: string, logger: Log
 /** Starts a scribe on a formatted directory. With `--join`, a blank directory is formatted first. */
 async function byFiles(settings: Settings<typeof options>, dir: string, log: Logger) {
   const { listen, join: clusterFile, id } = settings;
-  if ((clusterFile === undefined) !== (id === undefined)) throw badOption('--join and --id go together');
+  if ((clusterFile === undefined) !== (id === undefined)) throw badOption('--join and --id must be given together');
   const cluster = clusterFile === undefined ? null : await readClusterFile(clusterFile);
   if (cluster === null && existsSync(join(dir, 'cluster.json')))
     throw badOption(
-      `--dir: ${dir} is the directory of a whole cluster; name that of one scribe, such as ${join(dir, 'a')}`,
+      `--dir: ${dir} is the directory of a whole cluster; give the directory of one scribe, such as ${join(dir, 'a')}`,
     );
-  if (cluster === null && !existsSync(dir)) throw badOption(`--dir: there is no directory ${dir}`);
+  if (cluster === null && !existsSync(dir)) throw badOption(`--dir: the directory ${dir} does not exist`);
   const expected = cluster === null || id === undefined ? await listed(dir) : named(cluster, id);
   const formatToJoin =
     cluster === null || id === undefined
@@ -193,14 +193,14 @@ async function byFiles(settings: Settings<typeof options>, dir: string, log: Log
       : () => formatNonVoter(cluster, id, dir, { allowBuffered: settings.allowBuffered });
   const listenAddress = listen ?? expected?.address;
   if (listenAddress === undefined)
-    throw badOption(`--listen is needed: no cluster.json beside ${dir} names a scribe ${basename(resolve(dir))}`);
+    throw badOption(`--listen is needed: no cluster.json next to ${dir} lists the scribe ${basename(resolve(dir))}`);
   const security = await securityOf(settings, resolve(dir), {
     log,
     command: `scriptorium certificate scribe ${basename(resolve(dir))}`,
   });
   await waitForAddresses([listenAddress, settings.admin], log);
   const place = {
-    // Refuse to start if the directory belongs to another scribe, for example after a wrong copy (R26).
+    // Refuse to start if the directory belongs to another scribe, for example because the wrong one was copied (R26).
     ...(expected === undefined ? {} : { identity: { clusterId: expected.clusterId, scribeId: expected.scribeId } }),
     ...splitAddress(listenAddress),
     advertise: settings.advertise ?? (isAnyHost(splitAddress(listenAddress).host) ? expected?.address : undefined),
@@ -255,7 +255,7 @@ export const scribe = defineCommand({
       admin === undefined ? null : startAdminServer({ ...splitAddress(admin), security, ...answers, whyNotReady });
     const adminServer = starting === null ? null : await orStop(starting, stop);
     const { scribeId, state, links } = node.status();
-    const waits = state === 'not-member' ? ', no member yet' : '';
+    const waits = state === 'not-member' ? ', and is not a member yet' : '';
     announce(
       { id: scribeId, pid: process.pid, address: node.address, dir, admin: adminServer?.address ?? null },
       settings.json,

@@ -1,10 +1,10 @@
 /**
- * `worker`: runs a server that applies the log to the state machine and can be elected leader. It stores nothing on
- * disk.
+ * `worker`: runs a server that applies the log to the state machine and can be elected leader. The server stores
+ * nothing on disk.
  *
  * A worker finds its cluster in one of two ways: from a cluster file or addresses (`byFiles`), or through `--peers`
- * (`byPeers`). `runWorker`, which the command `node` uses too, then opens the ports for Redis, HTTP and the dashboard,
- * and closes everything in order when the process is to end.
+ * (`byPeers`). `runWorker` then opens the ports for Redis, HTTP and the dashboard, and closes everything in order at
+ * shutdown. The command `node` uses `runWorker` too.
  */
 
 import { dirname, join } from 'node:path';
@@ -70,7 +70,7 @@ import { checkHttpOptions, httpOptions } from '../../services/streams/options.ts
 export const workerOptions = {
   resp: address({ description: 'Address for Redis clients; off by default.' }),
   redisUsers: filePath({
-    description: "File with the users of Redis clients and their passwords, like Redis' aclfile; needs --engine.",
+    description: "File of Redis users and their passwords, like Redis' aclfile; requires --engine.",
   }),
   admin,
   machine: machineOption,
@@ -81,7 +81,7 @@ export const workerOptions = {
   ...httpOptions,
   ...engineOptions,
   sentinel: address({
-    description: 'Address for clients that ask a Redis Sentinel where the leader is; needs --engine.',
+    description: 'Address for clients that ask a Redis Sentinel where the leader is; requires --engine.',
   }),
   snapshotLogMib: integer({
     description: 'Take a snapshot when the log has grown by this much since the last one; 0: never.',
@@ -92,14 +92,14 @@ export const workerOptions = {
   }),
   retainLogMib: integer({
     description:
-      'Keep the log before a snapshot until this much log follows the snapshot; by default 1/4 of ' +
+      'Keep the entries that a snapshot covers until the log has grown by this much more; by default 1/4 of ' +
       '--snapshot-log-mib.',
     minimum: 0,
     maximum: 1024 * 1024,
     unit: 'MiB',
   }),
   retainLogHours: integer({
-    description: 'Keep the log before a snapshot for at most this long.',
+    description: 'Keep the entries that a snapshot covers for at most this long.',
     defaultValue: 24,
     minimum: 0,
     maximum: 100_000,
@@ -117,7 +117,7 @@ export const workerOptions = {
     unit: 'bytes',
   }),
   maxBatchesInFlight: integer({
-    description: 'How many batches this worker has in flight to the scribes as leader.',
+    description: 'Most batches that this worker, as leader, may have in flight to the scribes.',
     defaultValue: BATCHES_IN_FLIGHT.default,
     minimum: BATCHES_IN_FLIGHT.min,
     maximum: BATCHES_IN_FLIGHT.max,
@@ -148,10 +148,10 @@ const options = {
   ...workerOptions,
 };
 
-/** A worker that has started. For the command `node`, the members also cover the scribe in the same process. */
+/** A worker that has started. For the command `node`, the fields also cover the scribe in the same process. */
 interface Running {
   readonly node: WorkerNode;
-  /** Resolves when the process is to end, with the error if a server has failed. Pass it to `serve` (lifetime.ts). */
+  /** Resolves when the process must exit, with the error if a server has failed. Pass it to `serve` (lifetime.ts). */
   readonly ended: Promise<unknown>;
   /** Returns the pages for the admin port. */
   admin(ports: Parameters<typeof adminOfWorker>[2]): ReturnType<typeof adminOfWorker>;
@@ -165,12 +165,12 @@ async function contacts(
   const { cluster, clusterId, scribes } = settings;
   if (cluster !== undefined) {
     if (clusterId !== undefined || scribes.length > 0)
-      throw badOption('--cluster does not go with --cluster-id or --scribes');
+      throw badOption('--cluster cannot be combined with --cluster-id or --scribes');
     const file = await readClusterFile(cluster);
     return { clusterId: file.clusterId, scribes: contactsOf(file) };
   }
   if (clusterId === undefined || scribes.length === 0)
-    throw badOption('--cluster is needed, or --cluster-id with --scribes');
+    throw badOption('--cluster is required, or else both --cluster-id and --scribes');
   return { clusterId, scribes };
 }
 
@@ -182,7 +182,7 @@ async function byFiles(
   log: Logger,
 ): Promise<Running> {
   const { cluster, listen, advertise } = settings;
-  if (listen === undefined) throw badOption('--listen is needed');
+  if (listen === undefined) throw badOption('--listen is required');
   const known = await contacts(settings);
   const security = await securityOf(settings, cluster && join(dirname(cluster), id), {
     log,
@@ -214,7 +214,7 @@ async function byPeers(
 
 const READ_AGAIN_MILLIS = 2000;
 
-/** Rereads the cluster file while a worker cannot serve, because the scribes may have new addresses. */
+/** Rereads the cluster file periodically whenever the worker is not ready, in case the scribes have new addresses. */
 function followFile(
   path: string,
   node: WorkerNode,
@@ -230,7 +230,7 @@ function followFile(
   };
   return periodicJob(
     node.alarms,
-    'the worker cannot look for the scribes in its cluster file',
+    "the worker cannot read the scribes' addresses from its cluster file",
     READ_AGAIN_MILLIS,
     poll,
   );
@@ -247,11 +247,11 @@ export const worker = defineCommand({
   async run(settings) {
     const peers = peersIn(settings, ['cluster', 'clusterId', 'scribes', 'tls', 'insecure']);
     if (peers === null && settings.startEmptyBeside.length > 0)
-      throw badOption('--start-empty-beside goes with --peers');
+      throw badOption('--start-empty-beside requires --peers');
     const id = settings.id ?? (peers && (await import('../../../embed/by-peers.ts')).newWorkerId());
-    if (id === null) throw badOption('--id is needed');
+    if (id === null) throw badOption('--id is required');
     if (settings.listen !== undefined && splitAddress(settings.listen).port === 0)
-      throw badOption('--listen needs a fixed port: others find this worker by it');
+      throw badOption('--listen must have a fixed port, not 0, because others connect to this worker there');
     const log = createLogger(`worker ${id}`, settings.logLevel);
     return await runWorker('worker', settings, log, (role) =>
       (peers === null ? byFiles : byPeers)(settings, id, role, log),
@@ -259,24 +259,24 @@ export const worker = defineCommand({
   },
 });
 
-/** Returns the state machine that the worker is to run. Throws BAD_OPTION if other options do not fit that machine. */
+/** Returns the state machine that the worker will run. Throws BAD_OPTION if other options conflict with it. */
 async function machineIn(settings: Settings<typeof workerOptions>) {
   const { resp, machine } = settings;
   if (resp !== undefined && machine !== undefined)
-    throw badOption('--resp serves the key-value store; it does not go with --machine');
+    throw badOption('--resp serves the key-value store; it cannot be combined with --machine');
   checkHttpOptions(settings);
   checkEngineOptions(settings);
-  if (settings.engine === undefined && settings.sentinel !== undefined) throw badOption('--sentinel needs --engine');
+  if (settings.engine === undefined && settings.sentinel !== undefined) throw badOption('--sentinel requires --engine');
   if (settings.sentinel === undefined && settings.sentinelName !== SENTINEL_NAME)
-    throw badOption('--sentinel-name needs --sentinel');
+    throw badOption('--sentinel-name requires --sentinel');
   if (settings.engine !== undefined && resp === undefined)
-    throw badOption('--engine needs --resp, the address for its clients');
+    throw badOption('--engine requires --resp, the address for Redis clients');
   if (settings.engine === undefined && settings.redisUsers !== undefined)
     throw badOption(
-      '--redis-users needs --engine: the key-value store has no users, and admits clients by certificate',
+      '--redis-users requires --engine: the key-value store has no users, and admits clients by certificate',
     );
   if (settings.machineSettings !== undefined && machine === undefined)
-    throw badOption('--machine-settings needs --machine');
+    throw badOption('--machine-settings requires --machine');
   return machine === undefined
     ? (await import('../../../apps/kv/machine.ts')).KEY_VALUE_STORE
     : { ...(await machineAt('--machine', machine)), settings: readSettings(settings.machineSettings) };
@@ -309,8 +309,8 @@ class WorkerStarter {
     const settings = this.#settings;
     const log = this.#log;
     const { resp, http, admin, sentinel } = settings;
-    // If this process is killed, its connections must close at once, so that the other servers notice quickly (R9).
-    // Without this call, the kernel would free the memory of the process first.
+    // If this process is killed, its connections must close immediately, so that the other servers notice (R9). Linux
+    // normally frees a dead process's memory before it closes the sockets, which is slow. holdMemory() avoids that.
     holdMemory();
     await waitForAddresses([addressOf(place.host, place.port), resp, http, admin, sentinel], log);
     this.#engine = await openEngine(settings, place, log);
@@ -375,7 +375,7 @@ async function openPorts(settings: WorkerSettings, worker: Serving, log: Logger)
 }
 
 /**
- * Serves the key-value store at `--resp`. With `--engine` this does nothing, because the engine listens there itself.
+ * Serves the key-value store at `--resp`. Does nothing with `--engine`, because the engine itself listens at `--resp`.
  */
 async function openRespPort({ resp }: WorkerSettings, { running, engine }: Serving): Promise<RespServer | undefined> {
   if (resp === undefined || engine !== null) return undefined;
@@ -404,7 +404,8 @@ async function openHttpPort(
 }
 
 /**
- * Serves the dashboard and metrics at `--admin`. They include the statistics of the HTTP port `http`, if it is open.
+ * Serves the dashboard and metrics at `--admin`. If the HTTP port is open, `http` is its server, whose statistics are
+ * then shown too.
  */
 async function openAdminPort(
   { admin }: WorkerSettings,
@@ -422,7 +423,7 @@ async function stopServing({ running, engine, resp, http, admin }: Serving): Pro
   await resp?.close();
   await http?.close();
   await running.stop();
-  // The engine is closed last, so that clients that read their replies slowly do not delay the next leader.
+  // Close the engine last. It waits for clients to read their replies, which must not delay the next leader's election.
   await engine?.close();
 }
 

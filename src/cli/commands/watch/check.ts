@@ -11,7 +11,7 @@ import { alarmLines } from './status.ts';
 const options = {
   ...clusterContacts,
   out: outputPath({
-    description: 'Write the information for a bug report to this new file; it has no keys, commands or state.',
+    description: 'Write diagnostics for a bug report to this new file. They include no keys, commands or state.',
   }),
   json,
 };
@@ -22,7 +22,7 @@ function printVerdict({ alarms, unknown, cluster }: Verdict): void {
     `${servers.length} ${title}${servers.length === 1 ? '' : 's'}`;
   if (alarms.length === 0)
     print(`good: nothing is wrong with ${count(cluster.scribes, 'scribe')} and ${count(cluster.workers, 'worker')}`);
-  for (const what of unknown) print(`not known: ${what}`);
+  for (const what of unknown) print(`not checked: ${what}`);
 }
 
 export const check = defineCommand({

@@ -24,7 +24,7 @@ const sizeOf = ({ bytes, snapshotBytes }: InspectReport['logs'][number]): string
 /** At most this many sublogs are listed. */
 const MAX_LOGS = 20;
 
-/** Reads a journal without changing it. Rejects if the journal is so unreadable that even its identity is unknown. */
+/** Reads a journal without changing it. Rejects if not even the journal's identity can be read. */
 export async function inspectJournal(directory: string, maxBlocks: number): Promise<InspectReport> {
   const found = await inspectDirectory(directory, maxBlocks);
   if (found.identity === null && found.failure !== null) throw found.failure.error;
@@ -36,22 +36,22 @@ export const failureToJson = (failure: InspectReport['failure']): object | null 
   failure === null ? null : { ...failure, error: { code: failure.error.code, message: failure.error.message } };
 
 /**
- * Describes the damaged blocks that recovery keeps, because the damage is limited to some of their batches.
- * `isLogDamaged` is true if a log needs a batch that cannot be read.
+ * Describes the damaged blocks that recovery would keep. It keeps a damaged block if checksums show which of the
+ * block's batches are intact. `isLogDamaged` is true if a log needs a batch that cannot be read.
  */
 function describeDamagedBlocks(
   { damagedBlocks, rebuiltBlocks }: InspectReport['report'],
   isLogDamaged: boolean,
 ): string {
-  const counted = `${damagedBlocks} damaged blocks whose checksums verify what they held`;
+  const counted = `${damagedBlocks} damaged blocks in which checksums show what is intact`;
   if (isLogDamaged) return counted;
-  if (rebuiltBlocks > 0) return `${counted}, ${rebuiltBlocks} of them only by the next block`;
+  if (rebuiltBlocks > 0) return `${counted}, ${rebuiltBlocks} of them with a rebuilt header`;
   return `${counted}, repaired: no log needs their unreadable parts`;
 }
 
 /**
- * Says in one line whether the journal would open, and what is damaged. `clean`: it opens as it is. `torn`: it opens
- * after dropping a write that a crash interrupted. `refused`: it does not open.
+ * Returns one line that says whether the journal would open, and what is damaged. A `clean` journal opens as it is. A
+ * `torn` journal opens after dropping a write that a crash interrupted. A `refused` journal does not open.
  */
 export function describeVerdict({ identity, verdict, failure, report, damage }: InspectReport): string {
   const elsewhere = identity?.scribeId === DURABLE_LOG_OWNER ? '' : ' that other scribes have';
@@ -59,7 +59,7 @@ export function describeVerdict({ identity, verdict, failure, report, damage }: 
   const damaged = `${blocks}${damage.length === 0 ? '' : `, ${damage.length} damaged batches${elsewhere}`}`;
   if (verdict === 'clean') return `clean${damaged}`;
   if (verdict === 'torn')
-    return `torn: ${report.tornBytes} bytes after the end were never acknowledged and would be dropped${damaged}`;
+    return `torn: ${report.tornBytes} bytes after the end of the journal were never acknowledged and would be dropped${damaged}`;
   return `refused: ${failure?.error.code}: ${failure?.error.message}`;
 }
 

@@ -33,7 +33,7 @@ const DAY_MILLIS = 24 * 3600 * 1000;
 
 const options = { ...clusterContacts, json };
 
-/** The alarms that mean clients are not served, each with the error code with which `status` then fails. */
+/** Maps each alarm that means an outage for clients to the error code with which `status` fails. */
 const OUTAGES: ReadonlyMap<string, ErrorCode> = new Map<DerivedAlarmCode, ErrorCode>([
   ['no-quorum', 'NO_QUORUM'],
   ['halted-log', 'HALTED'],
@@ -60,7 +60,7 @@ export function alarmLines(alarms: readonly Alarm[]): readonly string[] {
   });
 }
 
-/** Returns the exit code for these alarms, most severe first. Throws if one of them is an outage. */
+/** Returns the exit code for `alarms`, which must be sorted most severe first. Throws if any alarm is an outage. */
 function exitCodeFor(alarms: readonly Alarm[]): number {
   for (const { code, message, costs, remedy } of alarms) {
     const outage = OUTAGES.get(code);
@@ -68,7 +68,7 @@ function exitCodeFor(alarms: readonly Alarm[]): number {
   }
   if (healthOf(alarms) !== 'bad') return EXIT.done;
   const { subject, message } = alarms[0]!;
-  note(printable(`not healthy, so stop no further server: ${subject}: ${message}`));
+  note(printable(`the cluster is not healthy, so do not stop another server: ${subject}: ${message}`));
   return EXIT.foundWrong;
 }
 
@@ -107,7 +107,7 @@ function describeLinks(status: ClusterStatus): string[] {
   return [...ids].map(([transport, served]) => `links of ${[...new Set(served)].join(', ')}: ${transport}`);
 }
 
-/** Describes how many days each server's certificate has left by that server's clock, the soonest to expire first. */
+/** Describes how many days each server's certificate has left, by the server's own clock. Sorted by expiry. */
 function describeCertificates(status: ClusterStatus): string[] {
   const ids = new Map<number, string[]>();
   for (const { id, host } of serversIn(status)) {
@@ -126,21 +126,22 @@ const settingsInWords = (settings: object): string =>
     .join(', ');
 
 /**
- * Describes the settings that `tune` has changed on servers: `kept` until a restart, `override` during a measurement.
+ * Describes the settings that `tune` has changed on servers. The `kept` settings last until the server restarts. An
+ * `override` lasts only during a measurement.
  */
 const describeOverrides = (status: ClusterStatus): string[] =>
   [...status.scribes.filter(answered), ...status.workers].flatMap((server) => {
     const kept = settingsInWords(server.kept ?? {});
-    const lines = kept === '' ? [] : [`was tuned: ${kept}; after a restart, its flags and settings file decide`];
+    const lines = kept === '' ? [] : [`was tuned: ${kept}; a restart reverts to its flags and settings file`];
     if (server.override != null) {
       const { settings, leftMillis } = server.override;
-      const end = `for ${Math.ceil(leftMillis / 1000)} s more unless that is renewed`;
+      const end = `for another ${Math.ceil(leftMillis / 1000)} s unless renewed`;
       lines.push(`is being tuned: ${settingsInWords(settings)}, ${end}`);
     }
     return lines.map((line) => printable(`${titleOf(server)} ${line}`));
   });
 
-const daysLeft = (days: number): string => (days < 0 ? 'ended' : `${days} day${days === 1 ? '' : 's'} left`);
+const daysLeft = (days: number): string => (days < 0 ? 'expired' : `${days} day${days === 1 ? '' : 's'} left`);
 
 function printStatus(status: ClusterStatus, alarms: readonly Alarm[]): void {
   const applied = status.appliedIndex === null ? '' : `, applied ${status.appliedIndex}`;
@@ -209,11 +210,11 @@ function printStatus(status: ClusterStatus, alarms: readonly Alarm[]): void {
   for (const line of describeCertificates(status)) print(line);
   for (const line of describeMachineSettings(status.workers)) print(printable(line));
   for (const { workerId, deploy } of status.workers)
-    if (deploy !== null) print(printable(`${workerId} waits to deploy the code ${deploy.wanted.slice(0, 6)}`));
+    if (deploy !== null) print(printable(`${workerId} is waiting to deploy the code ${deploy.wanted.slice(0, 6)}`));
   for (const line of alarmLines(alarms)) print(line);
 }
 
-/** Returns one line for each version of the code that has settings. During a deploy, workers may run two versions. */
+/** Describes the machine settings, in one line per code version. During a deploy, workers may run two versions. */
 function describeMachineSettings(workers: readonly WorkerStatus[]): Set<string> {
   const lines = workers
     .filter(({ machineSettings }) => machineSettings !== undefined)

@@ -12,7 +12,7 @@ import { toggle } from '../../options/options.ts';
 import { formatTable, print, printable } from '../../output.ts';
 
 const REFRESH_MILLIS = 1000;
-/** A server that has not answered within this time is shown as silent, so that it cannot freeze the screen. */
+/** A server that has not answered within this time is shown as silent, so that it cannot delay the refresh. */
 const ANSWER_MILLIS = 800;
 // ANSI escape sequences. The first switches to the terminal's alternate screen and hides the cursor.
 const OPEN_SCREEN = '\u001b[?1049h\u001b[?25l';
@@ -38,7 +38,7 @@ const COLOURS: Readonly<Record<Health, string>> = { good: '\u001b[32m', warning:
 const BOLD = '\u001b[1m';
 const PLAIN = '\u001b[0m';
 
-/** A mark before each row shows its health on terminals without colours, too. */
+/** The mark before each row, which shows the row's health even on terminals without colours. */
 const MARKS: Readonly<Record<Health, string>> = { good: ' ', warning: '!', bad: '✗' };
 
 /** At most this many rows of a service's table are shown, so that the events below it stay on the screen. */
@@ -98,7 +98,7 @@ export const top = defineCommand({
     const { contacts } = await contactsIn(settings);
     const { stdout } = process;
     const isScreen = stdout.isTTY && !settings.once;
-    // Output that is printed only once cannot be corrected by a refresh, so it waits for slow servers as `status` does.
+    // With a single printout, no refresh can add a slow server later. So wait for servers as long as `status` does.
     const watch = new ClusterWatch(isScreen ? ANSWER_MILLIS : undefined);
     const draw = async (): Promise<string> => {
       const status = await watch.poll(contacts);

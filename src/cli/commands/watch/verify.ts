@@ -40,11 +40,11 @@ async function verifyDirectory(directory: string, asJson: boolean): Promise<bool
     });
   else print(`${directory}: ${describeVerdict(found)} (${report.blocks} blocks, ${report.batches} batches read)`);
   if (!asJson && blobs.held > 0) print(`${blobs.held} blobs read; damaged: ${blobs.damaged.join(', ') || 'none'}`);
-  // Some damaged blocks are harmless. Report a fault only if log entries are lost or a block header had to be rebuilt.
+  // Some damaged blocks are harmless. They count as a fault only if entries are lost or a header had to be rebuilt.
   return verdict !== 'refused' && damage.length === 0 && report.rebuiltBlocks === 0 && blobs.damaged.length === 0;
 }
 
-/** Compares the committed logs of all scribes, and prints the result. Returns whether the logs are sound. */
+/** Compares the committed logs of all scribes, and prints the result. Returns false if it finds a fault. */
 async function verifyCluster(settings: ClusterAccess, asJson: boolean): Promise<boolean> {
   const { file: cluster, access } = await readCluster(settings);
   const { clusterId } = cluster;
@@ -52,7 +52,7 @@ async function verifyCluster(settings: ClusterAccess, asJson: boolean): Promise<
   if (compared.scribes.every(({ state }) => state === 'unreachable'))
     throw new ScriptoriumError(
       'UNREACHABLE',
-      `nobody answers at ${compared.scribes.map(({ address }) => address).join(', ')}: nothing was compared`,
+      `no scribe answers at ${compared.scribes.map(({ address }) => address).join(', ')}; nothing was compared`,
     );
   if (asJson) printJson({ clusterId, ...compared });
   else {
@@ -71,7 +71,7 @@ export const verify = defineCommand({
   examples: ['--dir data/a', '--cluster data/cluster.json'],
   options,
   async run({ dir, json: asJson, ...access }) {
-    if (dir !== undefined && isClusterGiven(access)) throw badOption('--dir does not go with --cluster');
+    if (dir !== undefined && isClusterGiven(access)) throw badOption('--dir cannot be combined with --cluster');
     if (dir !== undefined) return (await verifyDirectory(dir, asJson)) ? EXIT.done : EXIT.foundWrong;
     if (isClusterGiven(access)) return (await verifyCluster(access, asJson)) ? EXIT.done : EXIT.foundWrong;
     throw badOption('--dir or --cluster is needed');

@@ -48,7 +48,7 @@ const POLL_MILLIS = 100;
 
 /**
  * Changes the archive's settings; null turns the archive off. The settings are part of the cluster's configuration, so
- * they change in the same way as its members.
+ * this is done as a membership change.
  */
 const change = (contacts: Contacts, leader: Leader, archive: ArchiveSetting | null): Promise<Leader> =>
   completeMembershipChange(contacts, { leader, change: { kind: 'archive', archive }, deadlineMillis: CHANGE_MILLIS });
@@ -61,10 +61,10 @@ async function settingWith(named: ArchiveOptions, leader: WorkerStatus): Promise
   const now = leader.configuration.archive;
   const { url = now?.url, keyFile, retentionDays = now?.retentionDays, tiering = now?.tiering } = named;
   const wanted = url === undefined ? null : (await readArchiveOptions({ url, keyFile, retentionDays, tiering })).wanted;
-  if (wanted === null) throw badOption('this cluster has no archive, so a URL is needed');
+  if (wanted === null) throw badOption('this cluster has no archive yet; give the URL of an archive');
   const keyId = wanted.keyId ?? (now ?? archiveStats(leader)?.wanted)?.keyId;
   if (now?.url === wanted.url && now.keyId !== keyId)
-    throw badOption(`${now.url} is written with ${now.keyId ? 'another key' : 'no key'}; a new key needs a new URL`);
+    throw badOption(`${now.url} ${now.keyId ? 'uses another key' : 'is not encrypted'}; a new key needs a new URL`);
   return { ...wanted, ...(keyId !== undefined && { keyId }) };
 }
 
@@ -91,12 +91,12 @@ const set = defineCommand({
     ...archiveOptions,
     archive: url({ description: 's3://BUCKET/PREFIX, or a folder that all workers share; unchanged by default.' }),
     archiveDays: integer({
-      description: 'How far back the archive must stay restorable, or 0 for ever; unchanged by default.',
+      description: 'How far back the archive must stay restorable, or 0 for no limit; unchanged by default.',
       minimum: 0,
       maximum: MAX_RETENTION_DAYS,
       unit: 'days',
     }),
-    archiveKey: filePath({ description: 'File with a new key, which all workers need too; unchanged by default.' }),
+    archiveKey: filePath({ description: 'File with a new key, which all workers must have; unchanged by default.' }),
     cluster,
     workers,
     ...accessOptions,
@@ -105,7 +105,8 @@ const set = defineCommand({
   optionalOperand: 'archive',
   async run(settings) {
     // A user who types `archive set off` means `archive off`, but the word would be taken as the name of a folder.
-    if (settings.archive === 'off') throw badOption('`archive off` turns the archive off; write ./off for a folder');
+    if (settings.archive === 'off')
+      throw badOption('to turn the archive off, run `archive off`; for a folder named off, write ./off');
     const contacts = await readContacts(settings, settings.workers);
     const leader = await findLeader(contacts);
     const changed = await change(contacts, leader, await settingWith(archiveIn(settings), leader.status));
@@ -113,7 +114,7 @@ const set = defineCommand({
     if (settings.json) printJson(archive ?? {});
     else if (archive !== undefined) print(printable(describeArchive(archive)));
     if ((archive?.progress?.lastError ?? null) === null) return EXIT.done;
-    note('the archive is set, but the leader cannot write it yet; it keeps trying');
+    note('the archive is configured, but the leader cannot write to it yet; the leader keeps trying');
     return EXIT.foundWrong;
   },
 });
@@ -130,7 +131,7 @@ const off = defineCommand({
     const before = leader.status.configuration.archive?.url ?? null;
     await change(contacts, leader, null);
     if (settings.json) printJson({ url: before });
-    else print(before === null ? 'this cluster has no archive' : printable(`nothing more is archived to ${before}`));
+    else print(before === null ? 'this cluster has no archive' : printable(`stopped archiving to ${before}`));
     return EXIT.done;
   },
 });
@@ -140,13 +141,13 @@ const key = defineCommand({
   name: 'key',
   summary: 'write a new key for --archive-key into a new file',
   examples: ['archive.key'],
-  options: { file: filePath({ description: 'The file to make.' }), json },
+  options: { file: filePath({ description: 'The file to create.' }), json },
   operands: ['file'],
   async run({ file, json: asJson }) {
-    if (file === undefined) throw badOption('a file is needed');
+    if (file === undefined) throw badOption('give the name of the key file to create');
     const { id } = await createKeyFile(file);
     if (asJson) printJson({ file, keyId: id });
-    else print(`${file} has the key ${id}; keep a copy away from the cluster: nothing can be restored without it`);
+    else print(`wrote the key ${id} to ${file}; keep a copy outside the cluster: nothing can be restored without it`);
     return EXIT.done;
   },
 });
@@ -160,7 +161,8 @@ async function archiveOf(access: ClusterAccess): Promise<ArchivePlace> {
       'UNREACHABLE',
       `no scribe answers at ${contacts.scribes.join(', ')}; give the archive's URL`,
     );
-  if (configuration.archive === undefined) throw badOption('this cluster is not archived; `--archive` turns that on');
+  if (configuration.archive === undefined)
+    throw badOption('this cluster is not archived; to turn archiving on, run `archive set`');
   return { url: configuration.archive.url, clusterId: contacts.clusterId };
 }
 
@@ -195,8 +197,8 @@ const verify = defineCommand({
   },
   optionalOperand: 'from',
   async run({ from, repair, archiveKey: keyFile, json: asJson, ...access }) {
-    if ((from === undefined) !== isClusterGiven(access)) throw badOption('either a URL or --cluster is needed');
-    if (repair && from !== undefined) throw badOption('--repair needs --cluster, whose scribes have the good copies');
+    if ((from === undefined) !== isClusterGiven(access)) throw badOption('give either a URL or --cluster');
+    if (repair && from !== undefined) throw badOption('--repair requires --cluster, whose scribes have intact copies');
     const contacts = repair ? await readContacts(access) : null;
     const place = from === undefined ? await archiveOf(access) : { url: from };
     const progress = stepProgress();

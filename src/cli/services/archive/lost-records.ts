@@ -8,8 +8,9 @@ import { withRestoredState } from '../../../ops/operator/archive/restored-state.
 import { note } from '../../output.ts';
 
 /**
- * Returns warnings that name the affected logs. Only the state of the named logs says which records a data blob holds,
- * so the restored log is applied first. A failure becomes a warning too, because the restore itself has succeeded.
+ * Returns warnings that name the affected logs. Only the state machine of the named logs knows which records a data
+ * blob holds, so this first rebuilds its state from the restored log. If that fails, the failure is returned as a
+ * warning, because the restore itself has succeeded.
  */
 export async function describeLostRecords(archive: Archive, restored: Restored): Promise<readonly string[]> {
   const dataBlobs = restored.lostDataBlobs;
@@ -26,17 +27,17 @@ export async function describeLostRecords(archive: Archive, restored: Restored):
     });
   } catch (error) {
     return [
-      `the logs that have records in the lost data blobs cannot be named (${(error as Error).message}); ` +
-        'reading them will fail',
+      `could not find out which logs have records in the lost data blobs (${(error as Error).message}); ` +
+        'reads of those records will fail',
     ];
   }
-  if (found.length === 0) return ['no log has records in the lost data blobs any more'];
+  if (found.length === 0) return ['no log still needs the records in the lost data blobs'];
   return [
     ...found.map(
       ({ log, firstIndex, lastIndex }) =>
         `log ${log} has records in lost data blobs, between ${firstIndex} and ${lastIndex}`,
     ),
-    'where reads of these records fail, trim the log past them: until then the new cluster cannot be archived or ' +
+    'if reads of these records fail, trim the log past them; until you do, the new cluster cannot be archived or ' +
       'exported',
   ];
 }

@@ -20,7 +20,7 @@ import {
 
 export const archiveOptions = {
   archive: url({
-    description: 'Archive the log to s3://BUCKET/PREFIX or a shared folder; later, `archive set` changes it.',
+    description: 'Archive the log to s3://BUCKET/PREFIX or a shared folder; to change this later, run `archive set`.',
   }),
   archiveKey: filePath({ description: 'File with the key that encrypts the archive.' }),
   archiveDays: integer({
@@ -35,7 +35,7 @@ export const archiveOptions = {
 };
 
 export const archiveReadOnly = toggle({
-  description: "Never write to the archive: for a cluster that runs on a copy of another cluster's disks.",
+  description: "Never write to the archive. Use this for a cluster that runs on a copy of another cluster's disks.",
 });
 
 /** Converts the parsed options to the form that the archive's code takes. */
@@ -53,7 +53,7 @@ export const archiveIn = ({
 
 export const startEmptyBeside = clusterIdentifiers({
   description:
-    'Let a new cluster start empty, although its archive holds the histories of the clusters with these ids.',
+    'Let a new cluster start empty, even though its archive holds the history of the clusters with these ids.',
 });
 
 /** Declares an option that names an archive to read from. */
@@ -66,8 +66,8 @@ export const archiveSource = text({
 export const archiveKey = filePath({ description: 'File with the key that the archive is encrypted with.' });
 
 /**
- * A date and time with its time zone. The zone is required because hosts differ in their local zones, and a wrong guess
- * would restore hours of writes too few or too many.
+ * A date and time with its time zone. The zone is required, because hosts differ in their local zones, and a wrong
+ * guess would make the restore end hours too early or too late.
  */
 const TIME = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(Z|[+-]\d\d:?\d\d)$/i;
 const RULE = 'the index of an entry, or a time with its zone like 2026-03-01T14:05:00Z or 2026-03-01T15:05:00+01:00';

@@ -1,7 +1,7 @@
 /**
- * `log append | read | follow | list | trim | dead-letters | retry`: access to named logs from shell pipelines. Only
- * data goes to standard output. This file also has `release`, which lets records expire again after a restore with
- * `--hold`.
+ * The commands `log append | read | follow | list | trim | dead-letters | retry`, which give shell pipelines access to
+ * named logs. Only data goes to standard output. This file also defines the command `release`, which lets records
+ * expire again after a restore with `--hold`.
  */
 
 import { type Readable, Writable } from 'node:stream';
@@ -21,7 +21,7 @@ import { withLogs } from './reach-logs.ts';
 import { contentOf, encodeRecord, FORMATS, type Format, RecordDecoder } from './record-formats.ts';
 
 const BATCH_BYTES = 512 * 1024;
-/** The most bytes that a record adds to a batch, besides its own content. */
+/** The maximum number of bytes that a record adds to a batch, in addition to its content. */
 const RECORD_OVERHEAD_BYTES = 12;
 
 export interface Appended {
@@ -67,7 +67,7 @@ export async function appendInput(
   } catch (error) {
     const known = isScriptoriumError(error);
     const isUncertain = inFlight > 0 && !(known && error.outcome === 'not-executed');
-    const rest = isUncertain ? `perhaps the next ${inFlight} too (all or none), and no later one` : 'and no later one';
+    const rest = isUncertain ? `perhaps the next ${inFlight} too (all or none), but no later one` : 'but no later one';
     const first = `appended the first ${formatCounted(appended.count, 'record')}, ${rest}`;
     const outcome = appended.count > 0 || isUncertain ? first : 'nothing was appended';
     const message = `${(error as Error).message}; ${outcome}`;
@@ -75,7 +75,10 @@ export async function appendInput(
   }
 }
 
-/** Groups records into batches of about `BATCH_BYTES`. If `records` throws, the records so far are yielded first. */
+/**
+ * Groups records into batches of about `BATCH_BYTES`. If iterating over `records` throws, the incomplete batch is
+ * yielded before the error propagates.
+ */
 function* batchesOf(records: Iterable<Uint8Array>): Generator<Uint8Array[], void> {
   let batch: Uint8Array[] = [];
   let bytes = 0;
@@ -111,7 +114,7 @@ const afterRecord = text({
   placeholder: 'logId:index',
   rule: 'the logId and the index of a record, as --format json prints them',
   test: (value) => /^\d{1,16}:\d{1,16}$/.test(value),
-})({ description: 'Continue after this record; refused if the record was lost in a restore or a deletion.' });
+})({ description: 'Continue after this record. Fails if the record was lost in a restore or a deletion.' });
 const format = choice({
   description:
     'Format of a record. lines: one line; json: a line of JSON with "text" or "base64"; binary: a u32 length ' +
@@ -124,24 +127,24 @@ const format = choice({
 function startOf(settings: Settings<{ fromIndex: typeof fromIndex; afterRecord: typeof afterRecord }>): FollowOptions {
   const { fromIndex: from, afterRecord: record } = settings;
   if (record === undefined) return from === undefined ? {} : { from };
-  if (from !== undefined) throw badOption('--from-index and --after-record exclude each other');
+  if (from !== undefined) throw badOption('--from-index cannot be combined with --after-record');
   const [logId, index] = record.split(':').map(Number) as [number, number];
   return { after: { logId, index } };
 }
 
-/** True if a log has this name. Names are listed in order, so an exact match is the first name with this prefix. */
+/** True if the log `name` exists. Names are listed in sorted order, so an exact match comes first for its prefix. */
 async function exists(logs: NamedLogs, name: string): Promise<boolean> {
   for await (const first of logs.list({ prefix: name })) return first === name;
   return false;
 }
 
 /**
- * Returns the log `name`, or throws BAD_OPTION if it does not exist. The client treats a missing log as empty, but on a
- * command line the name is more likely a typo.
+ * Returns the log `name`, or throws BAD_OPTION if it does not exist. The client library treats a missing log as empty,
+ * but on a command line an unknown name is probably a typo.
  */
 async function existing(logs: NamedLogs, name: string): Promise<NamedLog> {
   if (await exists(logs, name)) return logs.log(name);
-  throw badOption(`there is no log ${name}, so nothing was done; \`scriptorium log list\` shows the names`);
+  throw badOption(`there is no log ${name}, so nothing was done; run \`scriptorium log list\` to see the names`);
 }
 
 /**
@@ -153,7 +156,7 @@ function printerOf(chosen: Format): (name: string, record: LogRecord) => readonl
   return (name, record) => {
     if (!hasWarned && record.bytes.includes(0x0a)) {
       hasWarned = true;
-      note(`record ${record.index} of ${name} has a line feed; --format json keeps records apart`);
+      note(`record ${record.index} of ${name} contains a line feed; use --format json to tell the records apart`);
     }
     return harmless(encodeRecord(chosen, name, record));
   };
@@ -169,7 +172,7 @@ function harmless(pieces: readonly Uint8Array[]): readonly Uint8Array[] {
 const append = defineCommand({
   parent,
   name: 'append',
-  summary: 'append the records on standard input, in their order',
+  summary: 'append the records from standard input, in order',
   examples: ['orders < orders.txt'],
   operands: ['log'],
   options: { log, format, ...clusterContacts, json },
@@ -185,7 +188,7 @@ const append = defineCommand({
 const read = defineCommand({
   parent,
   name: 'read',
-  summary: 'print the records that a log has now',
+  summary: 'print the current records of a log',
   examples: ['orders --from-index 100 --limit 10'],
   operands: ['log'],
   options: {
@@ -193,7 +196,7 @@ const read = defineCommand({
     fromIndex,
     afterRecord,
     limit: integer({
-      description: 'Largest number of records to print.',
+      description: 'Maximum number of records to print.',
       minimum: 1,
       maximum: 2 ** 32 - 1,
     }),
@@ -229,7 +232,7 @@ const follow = defineCommand({
   async run(settings) {
     const { asPrefix } = settings;
     if (asPrefix && (settings.fromIndex ?? settings.afterRecord) !== undefined)
-      throw badOption('--after-record or --from-index is for one log, so not for --as-prefix');
+      throw badOption('--after-record and --from-index apply to a single log, and cannot be combined with --as-prefix');
     const name = settings.log!;
     const printer = printerOf(settings.format);
     return await withLogs(settings, async (logs) => {
@@ -244,7 +247,7 @@ const follow = defineCommand({
   },
 });
 
-/** How many logs are asked for their status at once. */
+/** The number of logs whose status is requested concurrently. */
 const STATUS_WINDOW = 256;
 
 /** Yields a line of JSON with the status of each log in `names`, in the same order. */
@@ -262,10 +265,10 @@ async function* describeAll(logs: NamedLogs, names: AsyncIterable<string>): Asyn
 const list = defineCommand({
   parent,
   name: 'list',
-  summary: 'print the names of the logs in order; with --json their indexes and bytes too',
+  summary: 'print the sorted names of the logs; --json adds their indexes and sizes',
   examples: ['--prefix order-'],
   options: {
-    prefix: logName({ description: 'Only logs whose names begin with this.' }),
+    prefix: logName({ description: 'List only the logs whose names begin with this prefix.' }),
     ...clusterContacts,
     json,
   },
@@ -288,7 +291,9 @@ async function assertRead(found: NamedLog, cursors: ReadonlyMap<string, number>,
     readers.push({ reader: `group ${name}`, position: (await found.group(name).status())?.floor ?? index });
   const behind = readers.find(({ position }) => position < index);
   if (behind !== undefined)
-    throw badOption(`the ${behind.reader} is at ${behind.position}: nothing was dropped; --drop-unread overrides that`);
+    throw badOption(
+      `the ${behind.reader} is at ${behind.position}, so nothing was dropped; add --drop-unread to override this`,
+    );
 }
 
 const trim = defineCommand({
@@ -313,7 +318,7 @@ const trim = defineCommand({
       if (through > lastIndex)
         throw new ScriptoriumError(
           'BEYOND_TAIL',
-          `${found.name} ends at ${lastIndex}, not ${through}: nothing was dropped`,
+          `${found.name} ends at ${lastIndex}, before index ${through}, so nothing was dropped`,
         );
       const count = Math.max(0, through - firstIndex + 1);
       if (count > 0 && !settings.dropUnread) await assertRead(found, cursors, through);
@@ -348,7 +353,7 @@ const deadLetters = defineCommand({
 const retry = defineCommand({
   parent,
   name: 'retry',
-  summary: 'send the dead letters of a consumer group back to it',
+  summary: 'return the dead letters of a consumer group to the group for another attempt',
   examples: ['orders mail'],
   operands: ['log', 'group'],
   options: { log, group, ...clusterContacts, json },
@@ -356,7 +361,7 @@ const retry = defineCommand({
     withLogs(settings, async (logs) => {
       const retried = await (await existing(logs, settings.log!)).group(settings.group!).retryDeadLetters();
       const rest = retried.hasMore
-        ? '; more are left: repeat this when the group has worked on the waiting records'
+        ? '; more remain: run this command again when the group has processed its waiting records'
         : '';
       if (settings.json) printJson(retried);
       else print(`sent ${formatCounted(retried.count, 'dead letter')} back to group ${settings.group}${rest}`);
@@ -371,7 +376,7 @@ export const release = defineCommand({
     withLogs(settings, async (logs) => {
       const released = await logs.releaseHold();
       if (settings.json) printJson({ released });
-      else print(released ? 'released: what is overdue expires or fires now' : 'nothing was held');
+      else print(released ? 'released: overdue expiries and timers take effect now' : 'there was no hold to release');
     }),
 });
 

@@ -1,4 +1,4 @@
-/** Connects a command to the leader of a running cluster, to use its named logs or its typed machine. */
+/** Connects a CLI command to the leader of a running cluster, to use its named logs or its typed machine. */
 
 import { NamedLogs } from '../../../apps/logs/client/named-logs.ts';
 import { logsStats } from '../../../apps/logs/server/status.ts';
@@ -13,15 +13,14 @@ import { assertReached, type clusterContacts, contactsIn } from '../../options/c
 import { badOption, type Settings } from '../../options/options.ts';
 import { printable } from '../../output.ts';
 
-/**
- * The deadline of each call. It is long enough for a failover, because a failed pipeline cannot simply be run again.
- */
+/** The deadline of each call. It outlasts a failover, because a shell pipeline that fails cannot simply be rerun. */
 export const DEADLINE_MILLIS = 30_000;
 const RETRY_MILLIS = 200;
 
 /**
- * Waits for a leader whose status shows whether it has named logs: it reports statistics about them, or it is ready
- * without any. Rejects with NO_LEADER after `DEADLINE_MILLIS`.
+ * Waits until the leader's status shows whether its state machine has named logs. It has them if the status includes
+ * their statistics. It has none if the leader is ready and reports no such statistics. Rejects with NO_LEADER after
+ * `DEADLINE_MILLIS`.
  */
 async function findLeader(contacts: ClusterContacts): Promise<WorkerStatus> {
   const watch = new ClusterWatch();
@@ -31,7 +30,7 @@ async function findLeader(contacts: ClusterContacts): Promise<WorkerStatus> {
     const leader = leaderAmong(found.workers);
     if (leader?.leader != null && (logsStats(leader) !== undefined || leader.notReady === null)) return leader;
   }
-  throw new ScriptoriumError('NO_LEADER', 'no worker leads, so nothing was done; `scriptorium status` says why');
+  throw new ScriptoriumError('NO_LEADER', 'no worker leads, so nothing was done; run `scriptorium status` to see why');
 }
 
 /**

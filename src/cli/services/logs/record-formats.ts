@@ -46,7 +46,8 @@ export class RecordDecoder {
   /** The input that has not been decoded yet. */
   #rest: Buffer = Buffer.alloc(0);
   /**
-   * Unused memory directly after `#rest`. Chunks are copied into it, so that a long record is not moved for each chunk.
+   * Unused memory directly after `#rest`. New chunks are copied here, so that the start of a long record need not be
+   * copied again for each chunk.
    */
   #free: Buffer = Buffer.alloc(0);
   /** The number of records decoded so far, for error messages. */
@@ -71,7 +72,7 @@ export class RecordDecoder {
     if (this.#format === 'binary' || chunk.includes(NEWLINE))
       for (let unit = this.#cut(); unit !== null; unit = this.#cut()) yield this.#recordOf(unit);
     if (this.#rest.length > MAX_UNIT_BYTES[this.#format])
-      throw new ScriptoriumError('TOO_LARGE', `record ${this.#count + 1} of the input has more than 16 MiB`);
+      throw new ScriptoriumError('TOO_LARGE', `record ${this.#count + 1} of the input is larger than 16 MiB`);
   }
 
   /** Ends the input, and yields the last line if it has no line feed. Throws if a binary record is incomplete. */

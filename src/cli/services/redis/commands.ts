@@ -30,7 +30,7 @@ const PROGRESS_MILLIS = 1000;
 const importCommand = defineCommand({
   parent,
   name: 'import',
-  summary: 'fill an empty cluster from an RDB file, or from a running Redis until a cut-over',
+  summary: 'fill an empty cluster from an RDB file, or from a running Redis server',
   examples: [
     'dump.rdb --destination redis://127.0.0.1:7121',
     'redis://127.0.0.1:6379 --destination redis://127.0.0.1:7121',
@@ -46,7 +46,7 @@ const importCommand = defineCommand({
     }),
     cutOver: toggle({ description: 'Cut over as soon as the cluster has caught up, without asking.' }),
     maxPauseMillis: integer({
-      description: 'Longest time for which a cut-over pauses the writes of the source.',
+      description: 'Maximum time for which a cut-over may pause writes on the source.',
       defaultValue: 1000,
       minimum: 10,
       maximum: 600_000,
@@ -87,8 +87,8 @@ const importCommand = defineCommand({
     });
     if (asJson) printJson(done);
     else {
-      print(`moved ${done.keys} keys, with a pause of ${done.pauseMillis} ms; send the clients to the cluster now`);
-      print(`${from.name} refuses writes until it restarts; to undo that, run there: ${printable(done.undo)}`);
+      print(`moved ${done.keys} keys, with a pause of ${done.pauseMillis} ms; point the clients at the cluster now`);
+      print(`${from.name} refuses writes until it restarts; to undo that, run on it: ${printable(done.undo)}`);
     }
     return EXIT.done;
   },
@@ -96,9 +96,9 @@ const importCommand = defineCommand({
 
 /** Waits until the user types `yes`. A whole word is required, so that a stray key press cannot start the cut-over. */
 async function confirmed(): Promise<void> {
-  note('All keys are copied, and changes follow. To cut over, answer yes.');
+  note('All keys are copied, and new changes are still being copied. To cut over, answer yes.');
   for await (const answer of createInterface({ input: process.stdin })) if (answer.trim() === 'yes') return;
-  throw badOption('the input has ended without a yes; give --cut-over if nobody is there to ask');
+  throw badOption('the input has ended without a yes; use --cut-over to cut over without being asked');
 }
 
 /** Like `progressLine`, but shows at most one update per `PROGRESS_MILLIS`. */

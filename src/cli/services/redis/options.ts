@@ -12,30 +12,30 @@ export const engineOptions = {
     placeholder: 'command',
     rule: 'the name of a command, like vadd or json.set',
     test: (value) => /^[\w.|:-]+$/.test(value),
-  })({ description: 'Write commands that are allowed although a failover may change their results.' }),
+  })({ description: 'Redis write commands to allow even though a failover may change their results.' }),
   engineTimeoutMillis: integer({
-    description: 'A Redis server that hangs, or runs one command, for this long is replaced.',
+    description: 'Replace the Redis server if it hangs, or runs a single command, for this long.',
     defaultValue: 10_000,
     minimum: 100,
     maximum: 600_000,
     unit: 'ms',
   }),
   sentinelName: identifier({
-    description: 'Name that clients ask a Sentinel port for, such as mymaster; the same on all workers.',
+    description: 'Master name that Sentinel clients ask for, such as mymaster; must be the same on all workers.',
     defaultValue: SENTINEL_NAME,
   }),
 };
 
 type EngineSettings = Settings<typeof engineOptions>;
 
-/** Throws BAD_OPTION if the options do not go together. */
+/** Throws BAD_OPTION if the options cannot be combined. */
 export function checkEngineOptions({
   engine,
   engineConfig,
   engineAllow,
   machine,
 }: EngineSettings & { readonly machine: string | undefined }): void {
-  if (engine !== undefined && machine !== undefined) throw badOption('--engine does not go with --machine');
+  if (engine !== undefined && machine !== undefined) throw badOption('--engine cannot be combined with --machine');
   if (engine === undefined && engineConfig !== undefined) throw badOption('--engine-config needs --engine');
   if (engine === undefined && engineAllow.length > 0) throw badOption('--engine-allow needs --engine');
 }

@@ -13,17 +13,17 @@ import { formatTable, note, print, printJson } from '../../output.ts';
 
 const parent = 'token';
 
-const file = filePath({ description: 'Token file, which the workers get with --http-tokens.' });
+const file = filePath({ description: 'Token file; pass the same file to the workers with --http-tokens.' });
 const name = identifier({ description: 'Name by which the token is listed and removed.' });
 
 /**
- * Stands for all logs on the command line. The file stores this as the empty prefix. An empty argument is refused, so
- * that an unset shell variable cannot grant access to everything.
+ * On the command line, `*` stands for all logs. The token file stores it as the empty prefix. But an empty prefix is
+ * refused on the command line, so that an unset shell variable cannot grant access to everything.
  */
 const ALL = '*';
 const prefixes = list({
   placeholder: 'prefix',
-  rule: `the beginning of names of logs, like orders/, or ${ALL} alone for all`,
+  rule: `a prefix of log names, like orders/, or ${ALL} alone for all logs`,
   test: (value) => value === ALL || (value !== '' && !value.includes(ALL)),
 });
 const parsed = (given: readonly string[]): string[] => given.map((prefix) => (prefix === ALL ? '' : prefix));
@@ -35,14 +35,14 @@ function needed(value: string | undefined, flag: string): string {
 }
 
 /**
- * Replaces the entries of the token file by the result of `changed`. A lock file excludes other commands: of two
- * concurrent changes one would be lost, which could bring a removed token back.
+ * Replaces the entries of the token file by the result of `changed`. A lock file keeps two `token` commands from doing
+ * this concurrently. Otherwise one of the two changes would be lost, which could bring a removed token back.
  */
 async function change(path: string, changed: (entries: readonly TokenEntry[]) => readonly TokenEntry[]): Promise<void> {
   const lockPath = `${path}.lock`;
   const lock = await open(lockPath, 'wx').catch((error: NodeJS.ErrnoException) => {
     const why =
-      error.code === 'EEXIST' ? `another command is changing it; if none runs, remove ${lockPath}` : error.message;
+      error.code === 'EEXIST' ? `another command is changing it; if there is none, delete ${lockPath}` : error.message;
     throw badOption(`cannot change ${path}: ${why}`);
   });
   try {
@@ -56,7 +56,7 @@ async function change(path: string, changed: (entries: readonly TokenEntry[]) =>
 const add = defineCommand({
   parent,
   name: 'add',
-  summary: 'make a token and print it; the file gets only its hash',
+  summary: 'create a token and print it; the file stores only its hash',
   examples: ['--file tokens.json --name shop --read orders/ --write orders/'],
   options: {
     file,
@@ -73,7 +73,7 @@ const add = defineCommand({
     const { token, entry } = newToken(needed(settings.name, '--name'), rights);
     await change(needed(settings.file, '--file'), (entries) => {
       if (entries.some((stored) => stored.name === entry.name))
-        throw badOption(`there is a token ${entry.name} already`);
+        throw badOption(`a token named ${entry.name} already exists`);
       return [...entries, entry];
     });
     if (settings.json) printJson({ name: entry.name, token, ...rights });

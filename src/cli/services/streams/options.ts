@@ -1,26 +1,26 @@
-/** The options for a worker's HTTP port, which serves named logs by the protocol Durable Streams. */
+/** The options for a worker's HTTP port, which serves named logs over the Durable Streams protocol. */
 import { address, badOption, directoryPath, filePath, type Settings } from '../../options/options.ts';
 
 export const httpOptions = {
   http: address({
     description:
-      'Address for Durable Streams over HTTP. Needs named logs; unless it is a loopback address, also TLS and ' +
+      'Address for Durable Streams over HTTP. Requires named logs. A non-loopback address also requires TLS and ' +
       '--http-tokens.',
   }),
   httpTokens: filePath({
-    description: 'Token file from `token add`; every HTTP request then needs one of its tokens.',
+    description: 'Token file from `token add`. Every HTTP request must then carry one of its tokens.',
   }),
   httpCertificate: directoryPath({
     description:
-      "Directory with tls.key and tls.crt for the HTTP port; by default the worker's own certificate, or none on " +
+      "Directory with tls.key and tls.crt for the HTTP port. Default: the worker's own certificate, or no TLS on " +
       'loopback.',
   }),
 };
 
-/** Throws BAD_OPTION if the options do not go together. */
+/** Throws BAD_OPTION if an HTTP option is given without another option that it requires. */
 export function checkHttpOptions(settings: Settings<typeof httpOptions> & { readonly machine?: unknown }): void {
   if (settings.http === undefined && (settings.httpTokens ?? settings.httpCertificate) !== undefined)
     throw badOption('--http-tokens and --http-certificate need --http');
   if (settings.http !== undefined && settings.machine === undefined)
-    throw badOption('--http serves named logs; it needs --machine scriptorium/logs, or a typed machine');
+    throw badOption('--http serves named logs, so --machine must be scriptorium/logs or a typed machine');
 }

@@ -1,4 +1,7 @@
-/** `call`: runs a command or query of a typed state machine. Only its result goes to standard output. */
+/**
+ * `scriptorium call`: runs a command or query of a typed state machine. The result goes to standard output, and all
+ * other messages go to standard error.
+ */
 
 import { type MachineType, machineClient } from '../../../apps/typed/client/machine-client.ts';
 import { describeMachine } from '../../../apps/typed/client/outcomes.ts';
@@ -18,9 +21,9 @@ const options = {
   handler: anyText('name')({ description: 'Name of the command or query.' }),
   input: anyText('json')({ description: 'Input of the command or query as JSON, if it takes any.' }),
   idempotencyKey: anyText('key')({
-    description: 'Of all commands with this key, only the first takes effect; the others get its result.',
+    description: 'Only the first command with this key takes effect; later ones get its result.',
   }),
-  watch: toggle({ description: 'Print the answer of a query, and again whenever it has changed.' }),
+  watch: toggle({ description: 'Print the answer of a query, and print it again whenever it changes.' }),
   as: choice({
     description: 'Which one to call if a command and a query have the same name.',
     defaultValue: 'either',
@@ -39,19 +42,19 @@ function parseInput(json: string | undefined): unknown {
 }
 
 /**
- * Decides whether the name on the command line is a command or a query. Throws BAD_OPTION if that is ambiguous, or if
- * the machine has no such handler that fits the flags.
+ * Decides whether the name on the command line is a command or a query. Throws BAD_OPTION if the name could be either,
+ * if the machine has no handler of that name, or if a flag does not apply to that kind of handler.
  */
 function kindOf(machine: MachineDescription, settings: Settings<typeof options>): 'command' | 'query' {
   const { handler: name = '', as, watch, idempotencyKey } = settings;
   const isCommand = machine.commands.includes(name) && as !== 'query' && !watch;
   const isQuery = machine.queries.includes(name) && as !== 'command' && idempotencyKey === undefined;
-  if (isCommand && isQuery) throw badOption(`${name} is a command and a query; give --as command or --as query`);
+  if (isCommand && isQuery) throw badOption(`${name} is both a command and a query; add --as command or --as query`);
   if (isCommand || isQuery) return isCommand ? 'command' : 'query';
   const [commands, queries] = [machine.commands, machine.queries].map((names) => names.join(', ') || 'none');
   const all = [...machine.commands, ...machine.queries];
   const problem = all.includes(name)
-    ? `the flags do not fit ${name}: --watch is for queries, --idempotency-key for commands`
+    ? `a flag does not apply to ${name}: --watch is only for queries, and --idempotency-key is only for commands`
     : `${machine.name} has no command or query ${name}${nearest(name, all)}`;
   throw badOption(printable(`${problem}; commands: ${commands}; queries: ${queries}`));
 }

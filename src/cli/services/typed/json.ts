@@ -13,7 +13,8 @@ function plain(value: unknown): unknown {
 }
 
 /**
- * Escapes a character from U+007F to U+009F. `JSON.stringify` leaves these control codes, and a terminal may obey them.
+ * Escapes a character from U+007F to U+009F. `JSON.stringify` does not escape these control codes, and a terminal might
+ * act on them.
  */
 const escaped = (character: string): string => `\\u00${character.charCodeAt(0).toString(16)}`;
 

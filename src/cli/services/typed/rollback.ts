@@ -1,8 +1,8 @@
 /**
  * `rollback`: takes a typed state machine back to the state and the code from before a migration.
  *
- * The old code replays the calls that were made since the migration. The command tries this on a copy of the state
- * first, and needs `--accept-losses` if some calls cannot be replayed with the same result.
+ * The old code replays the calls that were made since the migration. `rollback` first tries the replay on a copy of the
+ * state. If any call is lost or gives a different result there, it proceeds only with `--accept-losses`.
  */
 import type { RollbackReport } from '../../../apps/typed/format/rollback.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -20,13 +20,14 @@ const SHOWN_CHARACTERS = 100;
 
 const options = {
   to: text({ placeholder: 'version', rule: 'a version, like 1', test: (value) => /^[1-9]\d*$/.test(value) })({
-    description: 'The version to go back to; `status` lists the versions that are available.',
+    description: 'The version to roll back to. `scriptorium status` lists the available versions.',
   }),
-  dryRun: toggle({ description: 'Only print what would happen to the calls since the migration.' }),
-  acceptLosses: toggle({ description: 'Go on even if the old code cannot replay all calls with the same results.' }),
+  dryRun: toggle({ description: 'Only print what would happen to the calls that were made since the migration.' }),
+  acceptLosses: toggle({ description: 'Proceed even if the old code cannot replay all calls with the same results.' }),
   machine: filePath({
     description:
-      "The old module, if the scribes no longer have it. It must be beside the new module on each worker's host.",
+      'The old module, if the scribes no longer have it. ' +
+      "On each worker's host, it must be in the same directory as the new module.",
   }),
   machineSettings,
   cluster,
@@ -36,17 +37,17 @@ const options = {
 };
 
 /**
- * Describes a rollback: the number of calls for each `fate` (what happens to a call), and the first few calls
- * that are lost or give another result.
+ * Formats a rollback's report. Lists the number of calls with each fate (such as replayed or lost), and then the first
+ * few calls that are lost or give a different result.
  */
 function describe(heading: string, { from, to, groups, calls }: RollbackReport): string {
   const lines = [`${heading} from version ${from} to ${to}; events, timers and idempotency keys stay as they are`];
-  if (groups.length === 0) lines.push('  no call has followed the migration');
+  if (groups.length === 0) lines.push('  no calls were made since the migration');
   for (const { fate, count, name, why } of groups)
     lines.push(`  ${fate.padEnd(8)} ${formatCount(count).padStart(7)} ${name}${why && `: ${why}`}`);
   for (const { index, fate, name, input } of calls.slice(0, SHOWN_CALLS))
     lines.push(`  entry ${index}, ${fate}: ${name} ${valueToJson(input).slice(0, SHOWN_CHARACTERS)}`);
-  if (calls.length > SHOWN_CALLS) lines.push(`  --json lists ${formatCounted(calls.length, 'such call')}`);
+  if (calls.length > SHOWN_CALLS) lines.push(`  add --json to list ${formatCounted(calls.length, 'such call')}`);
   return lines.map((line) => printable(line)).join('\n');
 }
 
@@ -60,7 +61,7 @@ export const rollback = defineCommand({
     const source = { module, settings: readSettings(given) };
     const contacts = await readContacts(access, named);
     const show = (report: RollbackReport, done: boolean): number => {
-      print(asJson ? valueToJson({ done, ...report }) : describe(done ? 'has gone back' : 'would go back', report));
+      print(asJson ? valueToJson({ done, ...report }) : describe(done ? 'rolled back' : 'would roll back', report));
       return EXIT.done;
     };
     note('trying the old code on a copy of the state');
@@ -68,10 +69,11 @@ export const rollback = defineCommand({
     if (isDone || dryRun) return show(plan, isDone);
     if (!acceptLosses && plan.groups.some(({ fate }) => fate !== 'replayed')) {
       show(plan, false);
-      const message = 'not all calls can be replayed alike, so nothing has changed; to go on, add --accept-losses';
+      const message =
+        'some calls cannot be replayed with the same result, so nothing has changed; to proceed, add --accept-losses';
       throw new ScriptoriumError('CHANGE_REFUSED', message, { outcome: 'not-executed' });
     }
-    note(describe('going back', plan));
+    note(describe('rolling back', plan));
     return show(await carryOut(contacts, plan, source), true);
   },
 });

@@ -1,4 +1,4 @@
-/** `state` and `upgrade-code --dry-run`: print a page of the state of a typed state machine. */
+/** Implements `state` and `upgrade-code --dry-run`, which print a part of a typed machine's state, page by page. */
 
 import { answerOf } from '../../../apps/typed/client/outcomes.ts';
 import { readState, stateQuery } from '../../../apps/typed/client/state.ts';
@@ -46,8 +46,8 @@ export const state = defineCommand({
 });
 
 /**
- * Tries the module `machine` on a copy of the state. Prints the state at `path` before and after, and whether the new
- * code passes. Returns the exit code.
+ * Tries the new code in the module `machine` on a copy of the state. Prints the state at `path` before and after the
+ * upgrade, and whether the new code passes the dry run. Returns the exit code.
  */
 export async function dryRun(
   contacts: Contacts,
@@ -67,8 +67,8 @@ export async function dryRun(
 }
 
 /**
- * Decodes the answer to a state query. An error is returned instead of thrown, because a migration may move data, so
- * that the path exists in only one of the two states.
+ * Decodes the answer to a state query. An error is returned instead of thrown, because it can be expected: if a
+ * migration moves data, the path exists only before or only after the migration.
  */
 function pageIn(answer: Uint8Array | null): StatePage | { readonly error: string } | null {
   try {

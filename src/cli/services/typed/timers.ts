@@ -1,7 +1,4 @@
-/**
- * `timers failed | retry | drop`: lists, retries or removes the timers of a typed state machine whose command has
- * thrown.
- */
+/** `timers failed | retry | drop`: lists, retries or removes a typed machine's failed timers, whose command threw. */
 
 import { type FailedTimer, failedTimersOf } from '../../../apps/typed/client/failed-timers.ts';
 import { SKIPPED } from '../../../apps/typed/timers/format.ts';
@@ -23,7 +20,7 @@ const parent = 'timers';
 const failed = defineCommand({
   parent,
   name: 'failed',
-  summary: 'print each timer that has thrown, with its error, as a line of JSON',
+  summary: 'print each timer whose command has thrown, with its error, as a line of JSON',
   examples: ['--cluster cluster.json'],
   options: clusterContacts,
   async run(settings) {
@@ -48,7 +45,7 @@ const resolving = (name: 'retry' | 'drop', summary: string, outcome: string) =>
         minimum: 0,
         maximum: Number.MAX_SAFE_INTEGER,
       }),
-      all: toggle({ description: 'All failed timers.' }),
+      all: toggle({ description: 'Apply the command to all failed timers.' }),
       ...clusterContacts,
     },
     async run(settings) {
@@ -60,11 +57,12 @@ const resolving = (name: 'retry' | 'drop', summary: string, outcome: string) =>
       let count = 0;
       for await (const timer of timers.list(DEADLINE)) {
         if (!all && timer.number !== number) continue;
-        // A timer with the error SKIPPED has crashed the workers before, so `--all` must not fire it again.
+        // The error SKIPPED marks a timer that crashed the workers until an operator skipped it. `--all` must not fire
+        // such a timer again.
         if (all && name === 'retry' && timer.error === SKIPPED) {
           note(
-            `timer ${timer.number} is left out, since it has stopped the workers; ` +
-              'once its code is fixed, give its --number',
+            `timer ${timer.number} was not retried, because it has crashed the workers; ` +
+              `fix its code, and then retry it with --number ${timer.number}`,
           );
           continue;
         }
@@ -81,6 +79,6 @@ const resolving = (name: 'retry' | 'drop', summary: string, outcome: string) =>
 
 export const TIMER_COMMANDS = [
   failed,
-  resolving('retry', 'fire failed timers again', 'due now; `timers failed` shows any that throws again'),
+  resolving('retry', 'fire failed timers again', 'due now; run `timers failed` to see if any fails again'),
   resolving('drop', 'permanently remove failed timers', 'dropped'),
 ];

@@ -15,6 +15,6 @@ export const CLOSE_TRY_LATER = 1013;
 
 const MAX_REASON_CHARACTERS = 120;
 
-/** Makes `text` fit for a close frame: at most 120 characters, all printable ASCII. */
+/** Returns `text` as the reason for a close frame: cut to 120 characters, with `?` for all but printable ASCII. */
 export const closeReason = (text: string): string =>
   text.slice(0, MAX_REASON_CHARACTERS).replaceAll(/[^\x20-\x7e]/g, '?');

@@ -1,5 +1,5 @@
 /**
- * Gives a closing link time to send its queued data. That can take long on a slow network, so there is no fixed
+ * Gives a closing link time to send its queued data. That can take a long time on a slow network, so there is no fixed
  * timeout: the link is aborted only when it stops making progress.
  */
 import type { Link } from './transport.ts';

@@ -12,8 +12,8 @@ export const CLOSE = 8;
 export const PONG = 10;
 
 /**
- * The events of a connection. A buffer is valid only during the call that delivers it. The exception is a message that
- * fills its whole `ArrayBuffer`: the handler may keep such a message.
+ * The events of a connection. A buffer is valid only during the call that delivers it, with one exception: the handler
+ * may keep a message that spans its whole underlying `ArrayBuffer`.
  */
 export interface FramingHandlers {
   message(bytes: Buffer): void;
@@ -36,7 +36,10 @@ export interface Framing {
   readonly outboxBytes: number;
   /** The addon's handle of this link; null if the addon does not serve the link. */
   readonly native: NativeLink | null;
-  /** How long the addon held the current message back to wait for a quorum. See `awaitQuorum` in links.ts. */
+  /**
+   * How long the addon delayed the current message. On a leader, the addon briefly delays the scribes' acknowledgements
+   * until a quorum of them has arrived. See `awaitQuorum` in links.ts.
+   */
   readonly heldMillis: number;
   start(handlers: FramingHandlers): void;
   /**
@@ -51,8 +54,8 @@ export interface Framing {
 export interface FramingOptions extends Pick<ListenOptions, 'maxFrameBytes' | 'maxOutboxBytes'> {
   readonly isDialled: boolean;
   /**
-   * Whether to send a large message in fragments, with a pong between them. A receiver that uses uWebSockets.js does
-   * not see partly received messages, but it does see the pongs, and so knows that the sender is alive. Default: false.
+   * Whether to send a large message in fragments, with pongs between them. uWebSockets.js does not report a partly
+   * received message, so the sender would seem silent. The pongs show that the sender is alive. Default: false.
    */
   readonly sendsFragments?: boolean;
   /** The HTTP response to the WebSocket upgrade, which is sent before any frame. Empty on the dialling side. */

@@ -1,10 +1,10 @@
 /**
  * Lets `ws` load in an application that was bundled into an ES module.
  *
- * `ws` is CommonJS, and loads Node's built-in modules with `require`. An ES module has no `require`, so esbuild's
- * output looks for a global one, and throws if there is none. Importing this file defines that global. ws-library.ts
- * imports `ws` next, and then calls `takeRequireBack` to remove the global. These modules are evaluated in one
- * synchronous run, so the application never sees the global.
+ * `ws` is CommonJS, and loads Node's built-in modules with `require`. An ES module has no `require`, so code that
+ * esbuild has bundled looks for a global `require`, and throws if there is none. Importing this file defines that
+ * global. ws-library.ts imports this file and then `ws`, and finally calls `takeRequireBack` to remove the global. All
+ * three steps happen synchronously, so the application never sees the global.
  */
 import { createRequire } from 'node:module';
 

@@ -2,8 +2,8 @@
  * Native links: connections whose WebSocket frames the C++ addon reads and writes (native/addon/addon_links.h).
  *
  * After the WebSocket upgrade, the addon duplicates the socket's file descriptor and does all further I/O. Node's
- * socket stays open but stops reading. It still counts against the port's connection limit, and destroying it ends the
- * link. The addon delivers events in batches, by writing them to a shared buffer and calling one listener.
+ * socket stays open but stops reading. That socket still counts against the port's connection limit, and destroying it
+ * closes the link. The addon delivers events in batches, by writing them to a shared buffer and calling one listener.
  */
 import type { Socket } from 'node:net';
 import { addon, type NativeLink, type NativeLinks } from '../../../base/addon/addon.ts';
@@ -14,7 +14,10 @@ import { BINARY, type Framing, type FramingHandlers, type FramingOptions } from 
 
 /** The size of the shared buffer for events. A message that does not fit is delivered in a buffer of its own. */
 const EVENTS_BYTES = 512 * 1024;
-/** An event's header: u32 link id, u32 payload length, u16 kind, u16 close code, u32 microseconds held back. */
+/**
+ * An event's header: u32 link id, u32 payload length, u16 kind, u16 close code, and u32 microseconds for which the
+ * addon held the event back.
+ */
 const EVENT_HEADER_BYTES = 16;
 // The kinds of event.
 const MESSAGE = 1;
@@ -47,7 +50,7 @@ export class NativeFramings {
     const descriptor = descriptorOf(socket);
     if (descriptor === null || handle?.readStop === undefined) return null;
     const session = stream instanceof NativeTlsSocket ? stream.release() : null;
-    if (session === null && stream !== socket) return null; // TLS has ended, and the link must not go on without it
+    if (session === null && stream !== socket) return null; // the TLS session is gone; never fall back to plain text
     const buffered: Buffer[] = [];
     for (let chunk = stream.read(); chunk !== null; chunk = stream.read()) buffered.push(chunk);
     const { isDialled, maxFrameBytes, maxOutboxBytes, answer } = options;

@@ -15,8 +15,8 @@ export type Stream = Socket | NativeTlsSocket;
 
 /**
  * Starts to connect to `address`, with TLS if there are `credentials`. With `isNative`, the addon does the TLS. With
- * `onread`, the stream reads into the caller's buffers and emits no `data` events; the addon's TLS does not support
- * that.
+ * `onread`, the stream reads into the caller's buffers and emits no `data` events. The addon's TLS does not support
+ * `onread`.
  */
 export function openStream(
   address: string,
@@ -29,8 +29,8 @@ export function openStream(
   const end = { ...(path === undefined ? { host, port, lookup } : { path }), ...(onread && { onread }) };
   if (credentials === null) return connect(end);
   const named = isIP(host) === 0 ? { servername: host } : null;
-  // Only one ALPN name is offered. For a worker that name replaces the offer of a native link, which workers never
-  // accept.
+  // A dialler offers at most one ALPN name (first-bytes.ts). When dialling a worker, WORKER_PROTOCOL takes the place of
+  // the request for a native link. Nothing is lost, because workers never accept native links.
   const protocol = namesWorker(address) ? WORKER_PROTOCOL : undefined;
   if (isNative) return new NativeTlsSocket(connect(end), credentials.settings, named?.servername ?? '', protocol);
   const offer = protocol === undefined ? null : { ALPNProtocols: [protocol] };

@@ -5,9 +5,9 @@
  * reads large records, that adds about half to its processor time (decision 0062). With the socket option `onread`,
  * Node.js reads into our buffers instead.
  *
- * The library `ws` keeps the chunks of a message until the message is complete, so a chunk must not be overwritten at
- * once. Each read is therefore placed after the previous one in the current buffer. A full buffer returns to the pool
- * only after a later read has completed a message.
+ * The library `ws` keeps the chunks of a message until the message is complete, so the next read must not overwrite
+ * the previous chunk. Each read is therefore placed after the previous one in the current buffer. A full buffer returns
+ * to the pool only after a later read has completed a message.
  */
 import { EventEmitter } from 'node:events';
 import type { OnReadOpts } from 'node:net';
@@ -17,11 +17,11 @@ import { assert } from '../../../core/assert.ts';
 /** A connection with little traffic reads into small buffers, so that many idle connections hold little memory. */
 const SMALL_BYTES = 16 * 1024;
 const LARGE_BYTES = 256 * 1024;
-/** A read of at least this size marks the connection as busy. It is below 16 KiB, so that a full TLS record counts. */
+/** A read of at least this size marks the connection as busy. A TLS read gives at most 16 KiB, so this must be less. */
 const LARGE_READ_BYTES = 8 * 1024;
 /**
- * The most full buffers that are kept for reuse; further ones are left to the garbage collector. Without this limit, a
- * peer that sends only pings and never a message would make the list grow for ever.
+ * The maximum number of full buffers that wait to return to the pool. Further ones are left to the garbage collector.
+ * Without this limit, a peer that sends only pings and never completes a message would make `#full` grow forever.
  */
 const MAX_FULL_BUFFERS = 32;
 
@@ -61,8 +61,8 @@ export class ReadBuffers extends EventEmitter {
       this.#usedBytes = 0;
     }
     assert(this.#current.length - this.#usedBytes > LARGE_READ_BYTES, 'a read buffer has room for the next read');
-    // Leave the last byte unused, so that no message fills a whole buffer. `keptFrame` (transport.ts) does not copy a
-    // message that fills its buffer, and this buffer will be overwritten.
+    // Leave the last byte unused, so that no message fills a whole buffer. `keptFrame` (transport.ts) would keep such a
+    // message without copying it, and the message would be overwritten when this buffer is reused.
     return this.#current.subarray(this.#usedBytes, -1);
   }
 }

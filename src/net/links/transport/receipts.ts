@@ -1,13 +1,13 @@
 /**
- * Keeps a slow link from looking dead to its sender. The sender's pings wait behind its own data, so their answers come
- * too late. Therefore a side that receives much and sends nothing sends a "receipt" from time to time: an unsolicited
- * WebSocket pong (RFC 6455 §5.5.3). This class decides when a receipt is due.
+ * Keeps a slow link from looking dead to the side that sends much data. That side's pings are queued behind its own
+ * data, so the pongs come back too late. Therefore a side that receives much and sends nothing sends a "receipt" from
+ * time to time: an unsolicited WebSocket pong (RFC 6455 §5.5.3). This class decides when a receipt is due.
  */
 import { systemClock } from '../../../base/clock.ts';
 
 /** A receipt is due after this many bytes were received without anything being sent. */
 export const MARK_BYTES = 64 * 1024;
-/** Keeps a fast link from sending a receipt for each batch. */
+/** The minimum time between receipts. It keeps a fast link from sending a receipt for each batch. */
 const MIN_INTERVAL_MILLIS = 25;
 
 export class Receipts {

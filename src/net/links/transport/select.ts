@@ -31,13 +31,13 @@ const UWS_RELEASE = process.versions.node.startsWith('20.')
 
 function whyNotLoaded(error: Error): string {
   if ('code' in error && error.code === 'ERR_MODULE_NOT_FOUND')
-    return `uWebSockets.js is not installed (npm install ${UWS_RELEASE})`;
-  return `uWebSockets.js does not load here: ${error.message.split('\n')[0]}`;
+    return `uWebSockets.js is not installed; run \`npm install ${UWS_RELEASE}\``;
+  return `uWebSockets.js cannot be loaded: ${error.message.split('\n')[0]}`;
 }
 
 /**
- * Creates the transport of a server with the role `server`, or of a client if `server` is undefined. Rejects with
- * BAD_OPTION if `choice` is `uws`, and either the library does not load or `security` has certificates.
+ * Creates the transport of a client or a server. `server` is the server's role, or undefined for a client. If `choice`
+ * is `uws`, rejects with BAD_OPTION when uWebSockets.js cannot be loaded, or when `security` has certificates.
  */
 export async function selectTransport(
   choice: TransportChoice,
@@ -49,7 +49,7 @@ export async function selectTransport(
   if (choice === 'uws' && credentials !== null)
     throw new ScriptoriumError(
       'BAD_OPTION',
-      "transport uws: uWebSockets.js cannot report a client's certificate, so it cannot serve TLS",
+      "transport uws cannot serve TLS, because uWebSockets.js cannot report a client's certificate",
     );
   const nativeUnavailableReason = server === undefined ? null : whyNotNative(choice, security);
   const native = server !== undefined && nativeUnavailableReason === null ? new NativeFramings() : null;
@@ -61,7 +61,7 @@ interface Parts {
   readonly security: Security;
   readonly share: PortShare | undefined;
   readonly native: NativeFramings | null;
-  /** Equal to `native` on a scribe, and null elsewhere: only scribes accept native links. */
+  /** Equal to `native` on a scribe. Null on a worker or a client, because only scribes accept native links. */
   readonly accepting: NativeFramings | null;
   readonly nativeUnavailableReason: string | null;
 }
@@ -105,7 +105,7 @@ function whyNotNative(choice: TransportChoice, { credentials }: Security): strin
   return credentials === null ? null : addon().whyNoNativeTls();
 }
 
-/** Loads uWebSockets.js. Rejects with BAD_OPTION, which says how to get the package, if it does not load. */
+/** Loads uWebSockets.js. If that fails, rejects with BAD_OPTION and a message that says how to get the package. */
 export async function requireUws(): Promise<Uws> {
   const library = await loadUws();
   if (library instanceof Error)
@@ -116,7 +116,10 @@ export async function requireUws(): Promise<Uws> {
 /** The timeout of the attempt with TLS. It is short, because a port without TLS may never answer a TLS handshake. */
 const SECURE_MILLIS = 1500;
 
-/** Dials with TLS, and without TLS if that fails. Used while certificates are optional, as some peers have none yet. */
+/**
+ * Dials with TLS, and dials again without TLS if that fails. Used while certificates are optional, because some peers
+ * may not have a certificate yet.
+ */
 function dialEither(options: DialOptions, dialling: Dialling): () => void {
   let isCancelled = false;
   const dialPlain = (reason: string): void => {

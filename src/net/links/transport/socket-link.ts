@@ -1,6 +1,7 @@
 /**
  * Implements `Link` on one of Node's sockets, after the upgrade to WebSocket. A `Framing` encodes and decodes the
- * frames. This class adds the close handshake, answers pings, and sends receipts (receipts.ts).
+ * frames. This class adds the close handshake and answers pings. It also sends receipts, which are unsolicited pongs
+ * that show a busy sender that this side is alive (receipts.ts).
  */
 import type { Socket } from 'node:net';
 import type { NativeLink } from '../../../base/addon/addon.ts';
@@ -12,7 +13,7 @@ import { BINARY, CLOSE, type Framing, PONG } from './framing.ts';
 import { Receipts } from './receipts.ts';
 import type { Link, LinkHandlers } from './transport.ts';
 
-/** Milliseconds without traffic before the kernel sends keep-alive probes (then every second, ten times). */
+/** Idle time before the kernel starts to send TCP keep-alive probes. It then sends up to ten, one per second. */
 const KEEP_ALIVE_MILLIS = 5000;
 const NOTHING = new Uint8Array(0);
 
@@ -146,14 +147,17 @@ export class SocketLink implements Link {
     if (this.#receipts.isDueAfter(this.#counted - before)) this.#pong(NOTHING);
   }
 
-  /** Reports that the peer is alive. A large frame can take longer than an election timeout, so each part counts. */
+  /**
+   * Reports that the peer is alive. This is also called for each part of a frame, because a large frame can take longer
+   * than an election timeout to arrive.
+   */
   #reportAlive(): void {
     if (!this.#closing) this.#handlers?.partial?.();
   }
 
   /**
-   * Sends a pong, unless other data is queued, which shows just as well that this side is alive. This also keeps a peer
-   * that pings and never reads from making the queue grow.
+   * Sends a pong, unless other data is already queued. That data shows just as well that this side is alive. Skipping
+   * the pong also keeps the queue from growing if a peer pings but never reads.
    */
   #pong(bytes: Uint8Array): void {
     if (!this.#closing && this.outboxBytes === 0) this.#framing.sendControl(PONG, bytes);

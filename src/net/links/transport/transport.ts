@@ -19,7 +19,7 @@ export interface Link {
    * frame is ever skipped.
    */
   send(frame: Uint8Array): boolean;
-  /** Sends all later events of this link to other handlers. Used when the handshake has ended. */
+  /** Directs all later events of this link to `handlers`. Used when the handshake has finished. */
   setHandlers(handlers: LinkHandlers): void;
   /** Number of bytes that are queued and not yet passed to the operating system. */
   readonly outboxBytes: number;
@@ -37,13 +37,16 @@ export interface Link {
   readonly native?: NativeLink | null;
   /** True if the peer has announced that its end of the link is native. With TLS, the two ends may differ. */
   readonly isPeerNative?: boolean;
-  /** How long the addon held the current frame back to wait for a quorum. See `awaitQuorum` in links.ts. */
+  /**
+   * How long the addon delayed the frame that is being delivered. On a leader, the addon holds back the scribes'
+   * replies until there are enough to commit an entry (see `awaitQuorum` in links.ts).
+   */
   readonly heldMillis?: number;
   /** Returns the kernel's TCP counters for this connection, or null if unavailable. Absent with uWebSockets.js. */
   counts?(): TcpCounts | null;
   /**
-   * Closes the link after its queue is sent. `reason` has at most 120 bytes. Messages that still arrive are dropped.
-   * The `closed` handler is called later, never from within `close` or `send`.
+   * Closes the link after its queue is sent. `reason` must have at most 120 bytes. Messages that arrive later are
+   * dropped. The `closed` handler is called later, never from within `close` or `send`.
    */
   close(code: number, reason: string): void;
   /** Ends the connection immediately and drops all data in flight. The `closed` handler is called later. */
@@ -75,7 +78,10 @@ export interface ListenOptions {
   /** Maximum size of a received frame. A larger frame closes the link with code 1009 before it is buffered. */
   readonly maxFrameBytes: number;
   readonly maxOutboxBytes: number;
-  /** Maximum number of connections; default no limit. At the limit, those without a finished handshake are closed. */
+  /**
+   * Maximum number of connections; unlimited by default. At the limit, connections that have not finished their
+   * handshake are closed.
+   */
   readonly maxConnections?: number;
   /** Called for each new link, before any message arrives. Returns the handlers for the events of the link. */
   accept(link: Link): LinkHandlers;
@@ -109,11 +115,11 @@ export interface Transport {
   readonly name: 'uws' | 'ws' | 'tls' | 'memory';
   /** The addon's object that serves this server's native links. Absent if the server has none. */
   readonly nativeLinks?: NativeLinks;
-  /** True if any caller may ask for a native link, which takes two descriptors. */
+  /** True if a peer that connects may request a native link. Such a link uses two file descriptors. */
   readonly acceptsNative?: boolean;
   /** True if another server shares the port, so that each of the two may use half of the port's file descriptors. */
   readonly sharesPort?: boolean;
-  /** Why this server cannot have native links. Absent if it can, and for a client. */
+  /** Why this server cannot have native links. Absent if native links are available, and in a client. */
   readonly nativeUnavailableReason?: string;
   /** Starts to listen. Rejects with PORT_IN_USE, ADDRESS_UNAVAILABLE or BAD_OPTION. */
   listen(options: ListenOptions): Promise<Listener>;

@@ -1,7 +1,7 @@
 /**
  * The opening handshake of WebSocket (RFC 6455 §4), on a bare socket. It uses neither `node:http` nor a library,
- * because those hand a socket over differently in Bun and Deno. The "head" of an HTTP message is its first line and its
- * headers.
+ * because their way of handing over the socket after an upgrade differs in Bun and Deno. The "head" of an HTTP message
+ * is its first line and its headers.
  */
 import { createHash } from 'node:crypto';
 import type { EventEmitter } from 'node:events';
@@ -11,13 +11,16 @@ import { WORKER_HEADER } from '../../first-bytes.ts';
 
 const MAX_HEAD_BYTES = 16 * 1024;
 const KEY_SUFFIX = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11';
-/** A response header that says why the caller's certificate, or its lack of one, was refused. */
+/** A response header that says why the caller was refused: its certificate is missing or not accepted. */
 const REFUSAL_HEADER = 'scriptorium-refusal';
 /**
  * In a request, this header offers a native link (one that the C++ addon serves). In a response, it accepts the offer.
  */
 const NATIVE_HEADER = 'scriptorium-native';
-/** A response header that says that the acceptor notices partly received messages, so they need not be fragmented. */
+/**
+ * With this response header, the acceptor says that large messages may be sent whole. Without it, the acceptor may be
+ * uWebSockets.js, to which a peer seems silent while a message is arriving. The dialler then sends fragments.
+ */
 const WHOLE_HEADER = 'scriptorium-whole';
 const MAX_REFUSAL_CHARACTERS = 400;
 /** Matches text that can be the start of an HTTP head. Anything else, such as a TLS handshake, is refused at once. */
@@ -33,7 +36,7 @@ export interface Head {
 
 /**
  * Reads an HTTP head from `socket`, and calls `done` at most once. `done` gets null if the bytes are not HTTP or the
- * head is too long. `done` must take over reading the socket.
+ * head is too long. This function then stops listening to the socket, so `done` must take over reading it.
  */
 export function readHead(socket: EventEmitter, done: (head: Head | null) => void): void {
   let text = '';
@@ -41,7 +44,7 @@ export function readHead(socket: EventEmitter, done: (head: Head | null) => void
     const before = text.length;
     text += bytes.toString('latin1', 0, MAX_HEAD_BYTES - before);
     const end = text.indexOf('\r\n\r\n', Math.max(0, before - 3));
-    // Check only the new bytes. The head's first character is put before them, because the pattern begins with it.
+    // Check only the new bytes. The pattern must start with a capital letter, so prepend the head's first character.
     const isText = MAY_BE_HEAD.test(text.slice(0, 1) + text.slice(before, end < 0 ? undefined : end));
     if (isText && end < 0 && text.length < MAX_HEAD_BYTES) return;
     socket.off('data', read);
@@ -113,7 +116,7 @@ export function rejectionOf(head: Head | null): string | null {
   const { firstLine, headers } = head;
   if (firstLine !== 'GET / HTTP/1.1' || headers.get('upgrade')?.toLowerCase() !== 'websocket')
     return rejection('426 Upgrade Required', 'this port speaks the Scriptorium protocol\n');
-  // Browsers send an Origin header: no web page may connect to a cluster.
+  // No web page may connect to a cluster. Browsers always send an Origin header, so refuse requests that have one.
   if (headers.has('origin')) return rejection('403 Forbidden', '');
   const isValid = /^[+/0-9A-Za-z]{22}==$/.test(keyIn(head)) && headers.get('sec-websocket-version') === '13';
   return isValid ? null : rejection('400 Bad Request', '');

@@ -1,8 +1,8 @@
 /**
  * Limits the connections to a port of uWebSockets.js, because that library spins in a busy loop when file descriptors
  * run out. A connection counts as unauthenticated until it has been upgraded to WebSocket. If there are too many such
- * connections, the oldest is closed. This file also has two checks of the system's state that the transport `uws`
- * needs.
+ * connections, the oldest is closed. The file also has two helpers for the transport `uws`: `hasDescriptors` and
+ * `hasDrained`.
  */
 import { closeSync, openSync, readFileSync } from 'node:fs';
 
@@ -20,11 +20,11 @@ export class UwsLimiter {
   /** Number of open connections that are not WebSocket links. */
   #unauthenticatedCount = 0;
   /**
-   * Connections that have not sent a request, oldest first. When one of them sends a request or closes, the library
-   * does not say which, and its handle becomes invalid. So the whole list is then emptied.
+   * Connections that have not sent a request yet, oldest first. A connection's handle becomes invalid when it sends a
+   * request or closes. The library does not say which connection did so, so the whole list is emptied on either event.
    */
   #unauthenticated: UnauthenticatedSocket[] = [];
-  /** True while this limiter closes a connection. It knows which one that is, so the list need not be emptied. */
+  /** True while the limiter itself closes a connection. That handle is already off the list, so the rest stay valid. */
   #isEvicting = false;
 
   constructor(capacity: number, links: ReadonlySet<unknown>) {
@@ -43,8 +43,9 @@ export class UwsLimiter {
     const max = Math.max(MIN_UNAUTHENTICATED, this.#capacity * UNAUTHENTICATED_SHARE);
     const isFull = this.#unauthenticatedCount + this.#links.size > this.#capacity;
     const isCrowded = isFull || this.#unauthenticated.length > max || this.#unauthenticatedCount > 2 * max;
-    // Connections that were dropped from the list can no longer be closed, and must not lock the new connection out.
-    // Their number stays small, because the list is emptied only when a connection closes or sends a request.
+    // Connections that were removed when the list was emptied still count, but can no longer be closed. They must not
+    // lock out new clients, so spare the new connection if it is the only one on the list. Few connections get into
+    // that state, because the list is emptied only when a connection closes or sends a request.
     const isSpared = this.#unauthenticated.length === 1 && this.#links.size < this.#capacity;
     if (!isCrowded || isSpared) return;
     this.#isEvicting = true;
@@ -76,7 +77,7 @@ export function hasDescriptors(): boolean {
 /** The kernel's numbers for the TCP states FIN_WAIT1, FIN_WAIT2, LAST_ACK and CLOSING. */
 const BEING_CLOSED: ReadonlySet<string | undefined> = new Set(['04', '05', '09', '0B']);
 
-/** Whether all closed connections of a port have sent their last data, according to /proc/net. */
+/** Whether all connections of `port` that are being closed have sent their last data, according to /proc/net. */
 export function hasDrained(port: number): boolean {
   const suffix = `:${port.toString(16).toUpperCase().padStart(4, '0')}`;
   const connections = ['/proc/net/tcp', '/proc/net/tcp6'].flatMap((table) => {

@@ -37,8 +37,8 @@ export async function listenOn(
   let socket = await bind(app, host, wanted);
   if (socket === false) {
     app.close();
-    await freePort(host, wanted); // The library gives no reason for the failure, so let Node try and throw its error.
-    throw new ScriptoriumError('PORT_IN_USE', `cannot listen on ${host}:${wanted}: another process used it`);
+    await freePort(host, wanted); // The library gives no reason for the failure. Node.js throws one if it fails too.
+    throw new ScriptoriumError('PORT_IN_USE', `cannot listen on ${host}:${wanted}: another process was using the port`);
   }
   const port = library.us_socket_local_port(socket);
   const stopAccepting = (): void => {
@@ -46,7 +46,8 @@ export async function listenOn(
     socket = false;
   };
   let isStopped = false;
-  // If no file descriptor is free, uWebSockets.js retries `accept` in a busy loop. So close the port until one is free.
+  // If no file descriptor is free, uWebSockets.js retries `accept` in a busy loop. So close the port until a descriptor
+  // is free again.
   const watch = setInterval(() => {
     if (!hasDescriptors()) stopAccepting();
     else if (socket === false)
@@ -70,7 +71,10 @@ function bind(app: TemplatedApp, host: string, port: number): Promise<ListenSock
   });
 }
 
-/** Finds a free port. If uWebSockets.js chose it, the port would lack SO_REUSEADDR and could not be reopened later. */
+/**
+ * Finds a free port, or checks that the port `wanted` is free. If uWebSockets.js chose a port itself, its socket would
+ * not have SO_REUSEADDR, so the port could not be reopened later.
+ */
 async function freePort(host: string, wanted = 0): Promise<number> {
   const server = createServer();
   const port = await listenTcp(server, host, wanted);

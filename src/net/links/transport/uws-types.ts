@@ -1,6 +1,6 @@
 /**
  * The types of the parts of uWebSockets.js that this project calls. They are declared here because the package is
- * optional, and the sources must compile without it. The tests of the transport `uws` check them against the library.
+ * optional, and the sources must compile without it. The tests for the `uws` transport check them against the library.
  */
 
 /** The module uWebSockets.js. */
@@ -77,6 +77,6 @@ export interface WebSocket<UserData> {
   cork(write: () => void): void;
   /** Sends a close frame. */
   end(code: number, reason: string): void;
-  /** Ends the connection at once. */
+  /** Closes the connection immediately, without a close frame. */
   close(): void;
 }

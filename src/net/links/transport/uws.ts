@@ -35,7 +35,10 @@ class UwsLink implements Link {
   /** The connection's handle; undefined once closed, because uWebSockets.js throws if a closed handle is used. */
   #socket: WebSocket<UserData> | undefined;
   #closing = false;
-  /** Set while a closing link sends its queue: the close frame to send afterwards, and how to stop `watchDrain`. */
+  /**
+   * Set while a closing link sends its queued data. Holds the close frame to send afterwards, and the function that
+   * stops `watchDrain`.
+   */
   #draining: { readonly code: number; readonly reason: string; stopWatching(): void } | null = null;
   #closeCode: number | undefined;
   readonly #receipts = new Receipts();
@@ -82,7 +85,8 @@ class UwsLink implements Link {
     if (this.#closing) return;
     this.#closing = true;
     this.#closeCode = code;
-    // Closing runs the `closed` handler at once, but callers expect `close` to return first. So close the socket later.
+    // Closing the socket runs the `closed` handler synchronously, but callers expect `close` to return first. So defer
+    // it.
     queueMicrotask(() => {
       if (this.#socket === undefined) return;
       const stopWatching = watchDrain(this, () => this.#socket?.close());
@@ -101,7 +105,10 @@ class UwsLink implements Link {
     if (isFragment) this.#acknowledge(MARK_BYTES);
   }
 
-  /** Sends a receipt if one is due (see receipts.ts). It is a ping here, because uWebSockets.js cannot send a pong. */
+  /**
+   * Sends a receipt if one is due. A receipt shows a peer on a slow link that its data is arriving (receipts.ts). It is
+   * normally a pong, but uWebSockets.js cannot send a pong, so this transport sends a ping.
+   */
   #acknowledge(bytes: number): void {
     if (this.#receipts.isDueAfter(bytes)) this.#socket?.ping();
   }

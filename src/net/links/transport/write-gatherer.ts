@@ -1,14 +1,14 @@
 /**
- * Combines small writes on one link. The first frame in a tick of the event loop is written at once, to keep latency
- * low. Small frames that follow wait until the tick ends, and then share one system call and one TLS record
- * (decision 0062).
+ * Combines small writes on one link, for the WebSocket transports. The first frame in a tick of the event loop is
+ * written immediately, to keep latency low. Small frames that follow wait until the tick ends, and then share one
+ * system call and one TLS record (decision 0062).
  */
 import { systemClock } from '../../../base/clock.ts';
 import { assert } from '../../../core/assert.ts';
 
 /** Up to this size, copying a frame is cheaper than writing it separately. */
 export const MAX_COPIED_BYTES = 2048;
-/** At this size, which fills a TLS record, frames are written early. The peer can then work while we produce more. */
+/** Once the waiting frames reach this size, a full TLS record, they are written early so the peer can start on them. */
 const FULL_BYTES = 16 * 1024;
 
 export class WriteGatherer {

@@ -13,18 +13,22 @@ import { MARK_BYTES } from './receipts.ts';
 import { MAX_COPIED_BYTES, WriteGatherer } from './write-gatherer.ts';
 import { Receiver, Sender } from './ws-library.ts';
 
-/** The payload of the pong between two fragments. Its one byte distinguishes it from the empty pongs of receipts.ts. */
+/**
+ * The payload of the pong that is sent between two fragments of a large message, to show that the sender is alive. Its
+ * one byte distinguishes it from the empty pongs of receipts.ts.
+ */
 const MARK = new Uint8Array(1);
 
 /**
- * These two constants limit the number of pieces in which a message may arrive: WebSocket fragments, and chunks (reads
- * from the socket).
+ * A message may arrive in only a limited number of pieces. There are two kinds of pieces: WebSocket fragments, and
+ * chunks (reads from the socket). Both limits include `SPARE_PIECES` as a margin.
  *
- * Fragments cost memory, because each keeps its whole chunk alive. Our diallers send fragments of `MARK_BYTES`.
+ * Fragments cost memory, because each keeps its whole chunk alive. The limit allows for fragments of `MARK_BYTES`, the
+ * size that our diallers send.
  *
  * Chunks cost time. `ws` joins them synchronously, and very many chunks block the thread so long that a leader loses
- * its leadership. So the chunks of a message of maximum size must average `MIN_MEAN_CHUNK_BYTES`. That is less than one
- * full TCP segment, even with the smallest packets that IPv6 allows.
+ * its leadership. So the chunks of a message of maximum size must average at least `MIN_MEAN_CHUNK_BYTES`. That is less
+ * than one full TCP segment, even with the smallest packets that IPv6 allows.
  */
 const SPARE_PIECES = 64;
 const MIN_MEAN_CHUNK_BYTES = 1024;

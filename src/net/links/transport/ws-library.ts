@@ -1,10 +1,11 @@
 /**
  * The two classes of the library `ws` that links use: `Receiver` reads frames, and `Sender.frame` makes them.
  *
- * The library's class `WebSocket` cannot be used, because it always makes the opening handshake itself, with
- * `node:http`. We choose between the library and the C++ addon only after that handshake, and Bun's `node:http` cannot
- * use a socket that we supply. The package exports both classes without types, so this file declares the parts that we
- * rely on.
+ * The library's class `WebSocket` always performs the opening handshake itself, with `node:http`. That rules it out for
+ * two reasons. First, we choose between `ws` and the C++ addon only after the handshake. Second, Bun's `node:http`
+ * cannot use a socket that we supply.
+ *
+ * `ws` exports `Receiver` and `Sender` without types, so this file declares the parts that we rely on.
  */
 // biome-ignore-all assist/source/organizeImports: lent-require.ts must be evaluated just before `ws`
 import { createRequire } from 'node:module';
@@ -44,7 +45,7 @@ interface WsLibrary {
 function load(): WsLibrary {
   const library = imported as unknown as WsLibrary;
   if (typeof library.Sender.frame === 'function') return library;
-  // Bun replaces the package `ws` with its own module, in which both classes only throw. Load the real one by its path.
+  // Bun replaces `ws` with its own module, in which both classes are stubs that throw. Load the real `ws` by its path.
   const require = createRequire(import.meta.url);
   return require(join(dirname(require.resolve('ws/package.json')), 'index.js'));
 }

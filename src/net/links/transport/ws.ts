@@ -1,7 +1,6 @@
 /**
- * The transport `ws`: WebSocket on Node's sockets. All dialling uses it, and so does listening unless the transport
- * `uws` was chosen. This file opens a connection and upgrades it to WebSocket. `SocketLink` then takes the connection
- * over.
+ * The transport `ws`: WebSocket on Node's sockets. All outgoing links use it. Incoming links use it unless `uws` was
+ * chosen. This file opens or accepts a connection, upgrades it to WebSocket, and hands it to `SocketLink`.
  */
 
 import type { TLSSocket } from 'node:tls';
@@ -38,20 +37,23 @@ import { WsFraming } from './ws-frames.ts';
 
 const UPGRADE_TIMEOUT_MILLIS = 5000;
 const CLOSE_MILLIS = 4000;
-const NOT_TAKEN = 'no file descriptor is left, or the connection has ended';
+const NOT_TAKEN = 'the native link cannot be set up: no file descriptor is free, or the connection has closed';
 
 export interface Dialling {
   readonly credentials?: Credentials | null;
-  /** The addon's support for native links, which it reads and writes itself. If absent, the link is not native. */
+  /** Creates native links, whose sockets the C++ addon reads and writes. If absent, the link is not native. */
   readonly native?: NativeFramings | null;
   readonly timeoutMillis?: number;
 }
 
 /**
- * Chooses whether the addon or the library `ws` serves a connection. A TLS connection stays with the code that made its
- * TLS handshake: the addon or Node. A connection without TLS goes to the addon if both sides offered that
- * (`bothAgree`). `optionsIf` returns the options for either choice. Returns null if the addon made the TLS handshake
- * but cannot take the connection, because it has ended or no file descriptor is left.
+ * Returns the object that reads and writes a connection's WebSocket frames, using either the addon or the library `ws`.
+ * - If the addon made the TLS handshake, the addon is used. Returns null if the addon cannot take the connection over,
+ *   because the connection has closed or no file descriptor is free.
+ * - If Node made the TLS handshake, `ws` is used.
+ * - Without TLS, the addon is tried if both sides have offered a native link (`bothAgree`). Otherwise `ws` is used.
+ *
+ * `optionsIf` returns the framing options for the choice that is made.
  */
 function framingOf(
   stream: Stream,
@@ -68,7 +70,7 @@ function framingOf(
 /** Starts to open a link. The returned function cancels the attempt, or closes the link once it is open. */
 export function dialWs(options: DialOptions, dialling: Dialling = {}): () => void {
   const { credentials = null, native = null, timeoutMillis = UPGRADE_TIMEOUT_MILLIS } = dialling;
-  // Our own read buffers are not used with the addon's TLS, which has its own, nor in Bun and Deno.
+  // Do not use `ReadBuffers` in Bun or Deno, or when the addon handles TLS and so has buffers of its own.
   const isNativeTls = native !== null && credentials !== null;
   const buffers = isNativeTls || RUNTIME !== 'Node.js' ? null : new ReadBuffers();
   const socket = openStream(options.address, credentials, native !== null, buffers?.onread);
@@ -101,7 +103,8 @@ export function dialWs(options: DialOptions, dialling: Dialling = {}): () => voi
       return fail(error.message, true);
     }
     const { maxFrameBytes, maxOutboxBytes, address: remote } = options;
-    // Only uWebSockets.js needs fragments (see `sendsFragments` in framing.ts), and it never serves TLS.
+    // Only a server that uses uWebSockets.js needs large messages in fragments (see `sendsFragments` in framing.ts).
+    // Such a server never uses TLS.
     const sendsFragments = credentials === null && !takesWholeMessages(head!);
     const framingOptions = {
       maxFrameBytes,
@@ -119,7 +122,7 @@ export function dialWs(options: DialOptions, dialling: Dialling = {}): () => voi
   return () => (link === undefined ? fail('cancelled') : link.close(CLOSE_GOING_AWAY, 'closing'));
 }
 
-/** Opens a port and accepts links on it. With `native`, a caller may ask for a link that the addon serves. */
+/** Opens a port and accepts links on it. If `native` is given, a peer that dials the port may request a native link. */
 export async function listenWs(
   options: ListenOptions,
   security: Security = LOOPBACK_ONLY,

@@ -1,21 +1,30 @@
 /**
- * Shared memory between the worker's thread (the "host") and the state machine's thread, which both can read at any
- * time without a message. The state machine's thread publishes how much memory the state needs, as measured by
- * memory-meter.ts, and how many sessions it has. The host publishes which memory of the process is not part of the
- * state.
+ * Memory statistics that the worker's thread (the "host") and the state machine's thread exchange through shared
+ * memory, so that neither has to wait for a message. The state machine's thread publishes how much memory the state
+ * needs, as measured by memory-meter.ts, and how many client sessions the state has. The host publishes how much memory
+ * its own thread uses, which must not be counted as state.
  */
 import { getHeapStatistics } from 'node:v8';
 import { systemClock } from '../../../base/clock.ts';
 import type { MemoryUse } from '../../../core/types.ts';
 import { collectGarbage } from './collect-garbage.ts';
 
-/** By position: share, limit in bytes, is collecting, sessions, has a copy, bytes of the host, headroom in bytes. */
+/**
+ * The shared fields are, by position: 0 the used share of the memory limit, 1 that limit in bytes, 2 `isCollecting`,
+ * 3 `sessions`, 4 `hasCopy`, 5 `hostBytes`, 6 `headroomBytes`.
+ */
 const FIELDS = 7;
-/** Bounds of the interval between measurements of the process. Measuring takes up to 0.4 ms, as long as a write. */
+/** Bounds of the interval between measurements of the process. One measurement can take 0.4 ms, as much as a write. */
 const POLL_MILLIS = { min: 5, max: 250 };
-/** How fast the memory need can grow at most. A process gets about 2 GiB of pages a second, and state counts twice. */
+/**
+ * The fastest rate at which the need for memory can grow. A process can obtain about 2 GiB of pages per second, and the
+ * state counts twice, because a snapshot needs a second copy of it.
+ */
 const MAX_BYTES_PER_MILLI = 4 * 1024 * 1024;
-/** V8 lets about this many bytes of dead buffers pile up. With less headroom, they could make the process seem full. */
+/**
+ * V8 lets about this many bytes of unreachable buffers pile up before it collects them. If the headroom is smaller than
+ * this, that garbage alone could make the process seem full.
+ */
 const GARBAGE_BYTES = 64 * 1024 * 1024;
 
 /** The lowest memory use of the host's thread since it last forced a collection. All gauges of that thread share it. */
@@ -37,7 +46,7 @@ export class MemoryGauge {
     this.#fields[0] = share;
   }
 
-  /** True during a forced garbage collection in the state machine's thread. It may take long, but is not a hang. */
+  /** True during a forced garbage collection in the state machine's thread. It may be slow, but it is not a hang. */
   get isCollecting(): boolean {
     return this.#fields[2] === 1;
   }
@@ -55,7 +64,7 @@ export class MemoryGauge {
     this.#fields[3] = count;
   }
 
-  /** The interval between measurements of the process. It is short enough that the headroom cannot be used up in it. */
+  /** The interval between measurements of the process. The less headroom is left, the shorter the interval. */
   get pollMillis(): number {
     return Math.min(POLL_MILLIS.max, Math.max(POLL_MILLIS.min, this.#fields[6]! / MAX_BYTES_PER_MILLI));
   }

@@ -3,10 +3,10 @@
  * state machine's thread, and publishes its result in a `MemoryGauge`.
  *
  * There are two limits. The thread dies when its heap is full, and the whole process dies when its container is full.
- * The meter computes the used share of each limit, and publishes the higher share.
+ * The meter computes the share of each limit that is in use, from 0 to 1, and publishes the higher share.
  *
  * The size of the heap is meaningful only right after a garbage collection. The thread does not run its event loop, so
- * it cannot receive events about collections. Instead, V8's `GCProfiler` records them, and the meter reads the record.
+ * it cannot receive events about collections. Instead, the meter polls the profile that V8's `GCProfiler` records.
  */
 import { GCProfiler, getHeapStatistics } from 'node:v8';
 import { getEnvironmentData, resourceLimits } from 'node:worker_threads';
@@ -27,17 +27,22 @@ const SAMPLE_BYTES = 64 * 1024;
 const STEP = 1 / 64;
 /** The GC profile is also read after this many samples, because the profile grows with each collection. */
 const MAX_SAMPLES = 256;
-/** Above this fraction of the heap, the meter forces a collection: the thread might die before V8's next collection. */
+/**
+ * When the heap is fuller than this fraction, the meter forces a garbage collection to get a current measurement. The
+ * thread might otherwise die before V8 collects again.
+ */
 const NEARLY_ALL = 7 / 8;
 /**
- * While a second copy of the state exists, each thread forces collections from this share of the process's limit on.
- * It is below FULL_SHARE, because a thread that finds the process full cannot collect the other thread's garbage.
+ * The share of the process's limit at which a thread forces a garbage collection while a second copy of the state
+ * exists. The usual threshold is FULL_SHARE. This one is lower because the copy runs in a second thread, and each
+ * thread can collect only its own garbage.
  */
 const TIGHT_SHARE = FULL_SHARE - 6 * STEP;
 /** A second copy of the state is abandoned when the process reaches this share of its limit, to save the worker. */
 const ABANDON_COPY_SHARE = 9 / 10;
 
 /**
+ * Which state the meter measures:
  * - `copied`: the worker's state, of which a temporary second copy is made to verify each snapshot.
  * - `single`: the worker's state, if the state machine has no snapshots.
  * - `copy`: such a temporary second copy.
@@ -65,7 +70,10 @@ export class MemoryMeter {
   #heapUse: MemoryUse = { share: 0, limitBytes: this.#heapBytes };
   #processUse: MemoryUse;
   #polledAt = 0;
-  /** The lowest share of the process's limit since the last forced collection, and whether a copy existed back then. */
+  /**
+   * The lowest share of the process's limit since the last forced collection, and whether a second copy of the state
+   * existed at that collection.
+   */
   #lowest = { share: 0, hasCopy: false };
   #profiler = startProfiler();
   #appliedBytes = 0;
@@ -83,8 +91,9 @@ export class MemoryMeter {
   }
 
   /**
-   * Records which code runs, to decide whether native memory counts as state. If the process also runs an application,
-   * the application's memory looks like native memory. It then counts only if the code can have native state at all.
+   * Decides whether native memory counts as state, given the state machine's code. In a worker's own process, it always
+   * counts. In an application's process, the application's memory looks like native memory too. There it counts only if
+   * the code could have native state, because it imports a native package or `node:sqlite`.
    */
   runs(program: Program): void {
     const isNative = 'text' in program && (program.packages.length > 0 || program.text.includes('node:sqlite'));
@@ -96,7 +105,7 @@ export class MemoryMeter {
    * queries, which also produce garbage. Throws if this state is a second copy and the process has no room for it.
    */
   worked(bytes: number): void {
-    // The process is measured by elapsed time and not by bytes, because a small command can take much native memory.
+    // Measure the process at time intervals, not by bytes, because a small command can allocate much native memory.
     if (this.#system.now() - this.#polledAt >= this.#gauge.pollMillis) this.#watchProcess();
     this.#appliedBytes += Math.max(bytes, MIN_TASK_BYTES);
     if (this.#appliedBytes < SAMPLE_BYTES) return;
@@ -125,7 +134,7 @@ export class MemoryMeter {
     this.#show();
   }
 
-  /** Collects all garbage now. This blocks the thread, for about half a second for each GiB of the state. */
+  /** Collects all garbage now, and measures memory again. Blocks the thread for about 0.5 s per GiB of state. */
   collect(): void {
     this.#gauge.isCollecting = true;
     this.#system.collectGarbage();
@@ -136,7 +145,10 @@ export class MemoryMeter {
     this.#show();
   }
 
-  /** Measures the process. Its memory includes garbage, so a collection is forced before the process counts as full. */
+  /**
+   * Measures the process's memory. The measurement includes garbage, so this method forces a collection before it
+   * reports the process as full.
+   */
   #watchProcess(): void {
     this.#noteProcess(this.#processUse.limitBytes);
     const { share } = this.#processUse;
@@ -151,7 +163,7 @@ export class MemoryMeter {
     else this.#show();
     if (!mustAbandonCopy()) return;
     const limit = `${Math.round(this.#processUse.limitBytes / MEBIBYTE)} MiB`;
-    throw new Error(`the worker's ${limit} have no room for a second copy of the state; give it more memory`);
+    throw new Error(`the worker's memory limit of ${limit} leaves no room for a second copy of the state; raise it`);
   }
 
   #noteProcess(limit: number): void {
@@ -166,7 +178,10 @@ export class MemoryMeter {
     return { residentBytes: this.#system.residentBytes(), threadBytes: pages + outside, ...this.#gauge.hostUse };
   }
 
-  /** Computes the heap's share. Half of the gaps in the pages count as used, since only small objects fit into them. */
+  /**
+   * Computes the used share of the heap. Half of the gaps between objects count as used, because only small objects fit
+   * into the gaps.
+   */
   #noteHeap({ objects, pages }: Pick<Reading, 'objects' | 'pages'>): void {
     if (pages < NEARLY_ALL * NEARLY_ALL * this.#heapBytes) this.#collectedAt = 0;
     this.#heapUse = { share: (objects + pages) / 2 / this.#heapBytes, limitBytes: this.#heapBytes };

@@ -16,7 +16,7 @@ export const SHARES_PROCESS = 'scriptorium:shares-process';
 type Read = (file: string) => string;
 
 const CGROUPS = '/sys/fs/cgroup';
-/** The files with limits in cgroup v2. Above `memory.high` a process is not killed, but is throttled until useless. */
+/** The files with limits in cgroup v2. `memory.high` counts too: above it, a process is throttled too much to work. */
 const VERSION_2_LIMITS = ['memory.max', 'memory.high'];
 
 /** Returns the bytes of this process that the kernel cannot reclaim. Mapped files, like Node's binary, do not count. */
@@ -28,7 +28,8 @@ export function residentBytes(read: Read = readText): number {
 
 /**
  * Returns the lowest memory limit among the physical memory and all cgroups that contain this process.
- * `process.constrainedMemory` reads only the innermost cgroup, but a pod or a systemd slice sets its limit further out.
+ * `process.constrainedMemory` is not enough: it reads only the innermost cgroup, but a pod or a systemd slice sets its
+ * limit on an outer cgroup.
  */
 export function limitBytes(read: Read = readText): number {
   const limits = [...read('/proc/self/cgroup').matchAll(/^\d+:([^:\n]*):(.*)$/gm)].flatMap(
@@ -80,8 +81,8 @@ export class ProcessNeed {
   /** Native memory before there was any state. */
   readonly #baseBytes: number;
   /**
-   * Memory outside the state machine's thread. While a second copy exists, this value and `#nativeBytes` may shrink
-   * but not grow, because the copy's memory cannot be distinguished from the rest and must not be counted again.
+   * Memory outside the state machine's thread. While a second copy of the state exists, this field and `#nativeBytes`
+   * may shrink but not grow. The copy's memory would show up in both fields, but the estimate already includes a copy.
    */
   #otherBytes: number;
   /** The native memory that is attributed to the state. */

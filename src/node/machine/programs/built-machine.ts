@@ -1,9 +1,10 @@
 /**
  * Writes and reads the file format of a built machine.
  *
- * An application that is itself bundled, or shipped without sources, has no module from which a worker could bundle its
- * machine. `scriptorium build` therefore writes the finished bundle as a module that exports nothing but plain data.
- * The code is one string in it, so no bundler or minifier changes it, and its hash stays that of the source.
+ * A worker normally bundles a machine from its source module. That module does not exist if the application is itself
+ * bundled, or is shipped without sources. `scriptorium build` therefore writes the finished bundle as a module that
+ * exports only plain data. The machine's code is a single string in that data, so no bundler or minifier changes the
+ * code, and it keeps its hash.
  * docs/internals/built-machine.md has the format.
  */
 import { open, readFile } from 'node:fs/promises';
@@ -44,7 +45,7 @@ export function printBuiltModule({ hash, text, map, packages }: Bundle, file: st
  */
 export function bundleOfBuilt(built: BuiltMachine, what = 'the built state machine'): Bundle {
   if (built.builtMachine !== FORMAT)
-    refuse(`${what} has the format ${built.builtMachine}, and this version of scriptorium reads the format ${FORMAT}`);
+    refuse(`${what} has format ${built.builtMachine}, but this version of scriptorium reads only format ${FORMAT}`);
   const bundle = typeof built.file === 'string' ? checkedBundleOf(built, built.hash) : null;
   return bundle ?? refuse(`${what} was changed after it was built`);
 }

@@ -11,8 +11,8 @@ export type { Esbuild };
  */
 export function privateEsbuild(): typeof Esbuild {
   const require = createRequire(import.meta.url);
-  // Resolve symbolic links here, or a linked esbuild would not find its binary. Node.js normally resolves them, but
-  // fails to do so after an `fstat` of a pipe.
+  // Resolve symbolic links here, or an esbuild that is installed through a link would not find its binary. Node.js
+  // normally resolves them itself, but fails to do so once the process has called `fstat` on a pipe.
   const path = realpathSync.native(findEsbuild(require));
   const shared = require.cache[path];
   delete require.cache[path];
@@ -28,7 +28,7 @@ function findEsbuild(require: NodeJS.Require): string {
   } catch (cause) {
     const remedy =
       'install it, or build the machine beforehand with ' +
-      '`scriptorium build --machine FILE --out machine.built.js`, and give that';
+      '`scriptorium build --machine FILE --out machine.built.js`, and use the built file';
     throw new Error(`bundling it needs the package esbuild, which is missing here; ${remedy}`, { cause });
   }
 }

@@ -1,11 +1,14 @@
 /** Finds the state machine among the exports of a loaded module. Workers and test tools use the same rules. */
 
 /**
- * The key of the symbol with which `defineMachine` marks its result. If this text occurs in a bundle, the bundle
- * contains a copy of scriptorium; own-module.ts relies on that.
+ * The key of the symbol with which `defineMachine` marks its result. own-module.ts also searches a bundle for this
+ * text, to detect that the bundle contains a copy of scriptorium.
  */
 export const DEFINED_MACHINE_KEY = 'scriptorium/machine#defineMachine';
-/** The symbol is registered, because a test runner or an application's bundle may have its own copy of this file. */
+/**
+ * A test runner or an application's bundle may have its own copy of this file. `Symbol.for` gives all copies the same
+ * symbol.
+ */
 export const DEFINED_MACHINE = Symbol.for(DEFINED_MACHINE_KEY);
 
 const isDefined = (value: unknown): boolean => typeof value === 'function' && DEFINED_MACHINE in value;
@@ -16,8 +19,9 @@ const isDefined = (value: unknown): boolean => typeof value === 'function' && DE
  * be the default export, because its factory looks like any other function.
  *
  * If a module exports a typed machine and a different default function, the application may mean either, and workers
- * could silently run the wrong one. Such a module is therefore refused, unless `mayBeLogged` says that the code may
- * come from a log. Earlier versions of scriptorium took the default export, and code in a log must still load.
+ * could silently run the wrong one. Such a module is therefore refused. The exception is code that may come from a log,
+ * which `mayBeLogged` indicates. Earlier versions of scriptorium took the default export, and code that they have
+ * logged must still load, so the default export wins in that case.
  */
 export function exportedMachine(exports: { readonly default?: unknown }, mayBeLogged = false): unknown {
   // The exports of a CommonJS module are properties of the default export.
@@ -31,5 +35,5 @@ export function exportedMachine(exports: { readonly default?: unknown }, mayBeLo
 
 /** The error text for a module in which `exportedMachine` finds no state machine. */
 export const NO_MACHINE_EXPORTED =
-  'it has no state machine factory, or several; ' +
-  'export exactly one machine, and no other function as the default export';
+  'it exports no state machine, or more than one; ' +
+  'export exactly one machine, and do not make any other function the default export';

@@ -4,10 +4,10 @@
  * All workers must compute the same results, also in a replay months later. A machine that takes a price from
  * `process.env` works until the variable differs somewhere, and then halts the cluster. A guard at run time would
  * notice the access only when a command executes it. This check runs during bundling instead (see ../bundle.ts), so it
- * covers every line before the first command, and does not affect code that is already in a log.
+ * sees all of the code before any command runs. Bundles that a cluster has already stored are not checked again.
  *
- * Host access in the user's own files is refused. Libraries often read a switch such as `NODE_ENV`, so they are
- * accepted, but see an empty environment on every host. This check catches mistakes; it is not a sandbox.
+ * Host access in the user's own files is refused. Libraries often read a variable such as `NODE_ENV`, so host access in
+ * a library is accepted, but the library sees an empty `process.env`. This check catches mistakes; it is not a sandbox.
  */
 import { readFileSync } from 'node:fs';
 import { isBuiltin, SourceMap } from 'node:module';
@@ -20,7 +20,8 @@ const GLOBAL_OBJECTS = ['globalThis', 'global'];
 /** The properties of `process` that are allowed, because they bring no data into the state machine. */
 const ALLOWED_PROCESS_PROPERTIES = ['stdout', 'stderr', 'emitWarning', 'exit'];
 /**
- * The allowed modules of Node.js. They only compute, or their clocks, randomness and timers are guarded at run time.
+ * The Node.js modules that a machine may import. Each either only computes, or offers clocks, randomness and timers
+ * that are guarded at run time.
  */
 const ALLOWED_MODULES =
   /^(node:)?(assert|buffer|console|crypto|events|path|perf_hooks|querystring|stream|string_decoder|timers|url|util|v8|zlib)(\/|$)/;
@@ -47,7 +48,8 @@ const DECLARE_PROCESS_VIEW = `var ${PROCESS_VIEW} = new Proxy(process, { get: (r
 /**
  * Returns esbuild options that turn the markers back into globals, and give libraries an empty environment.
  * `process.env` is replaced by `{}`. A library may also use `process` as a value, as in `const { env } = process`. In
- * that case, `process` is replaced throughout the bundle by a proxy whose `env` is empty.
+ * that case, `process` is replaced throughout the bundle by a proxy whose `env` is empty. `marked` is the text of the
+ * bundle with the markers.
  */
 export function unmarkHostGlobals(marked: string): { define: Record<string, string>; banner: string } {
   const needsView = [...marked.matchAll(MARKED_USE)].some(
@@ -94,8 +96,8 @@ export function ignoreMapsOfLibraries(directory: string): Esbuild.Plugin {
 }
 
 /**
- * Whether the file at `path` belongs to a library. `directory` holds the machine's module. If the machine is itself
- * installed under node_modules, the files of its own package do not count as a library.
+ * Whether the file at `path` belongs to a library. `directory` is the directory of the machine's module. If the machine
+ * is itself installed under node_modules, the files of its own package do not count as a library.
  */
 function isLibrary(path: string, directory: string): boolean {
   const ownPackage = /^.*\/node_modules\/(@[^/]+\/)?[^/]+\//.exec(`${directory}/`)?.[0];

@@ -46,7 +46,10 @@ export interface StandIn extends CodeUpgrade {
   readonly index: Index;
 }
 
-/** Returns the code that really applies the entry `index`, for which the log names `code`. `standIns`: in log order. */
+/**
+ * Returns the code that must apply the entry `index`. This is `code`, which the log names for that entry, unless later
+ * upgrades in `standIns` have replaced it. `standIns` must be in log order.
+ */
 export const codeInPlaceOf = (code: MachineCode, index: Index, standIns: readonly StandIn[]): MachineCode =>
   standIns.reduce((now, standIn) => (index < standIn.index && isSameCode(now, standIn.from) ? standIn.to : now), code);
 
@@ -56,8 +59,9 @@ export class CodeLibrary {
   /** The URL of the module that the worker was started with. */
   readonly home: URL;
   /** Fetches a bundle from the scribes; the worker sets this. Rejects with CODE_MISSING if no trusted copy exists. */
-  fetch: (code: MachineCode) => Promise<Bundle> = (code) => Promise.reject(codeMissing(code, 'it is not here'));
-  /** The replaying code upgrades that any state machine thread of this worker has reached in the log. */
+  fetch: (code: MachineCode) => Promise<Bundle> = (code) =>
+    Promise.reject(codeMissing(code, 'this worker does not have it'));
+  /** The code upgrades of the kind `StandIn` that any state machine thread of this worker has reached in the log. */
   readonly standIns: StandIn[] = [];
   readonly #program: Program;
   readonly #earlierHashes: readonly string[];
@@ -88,12 +92,12 @@ export class CodeLibrary {
     return new CodeLibrary({ file, hash: bundle.hash }, module, bundle, earlierHashes);
   }
 
-  /** The code `own` with its settings, in the form in which an operator's command requests a code upgrade. */
+  /** The worker's own code with its settings, in the form that an operator's request for a code upgrade uses. */
   get offered(): OfferedCode {
     return { ...this.own, settings: settingsTextOf(this.#program) };
   }
 
-  /** Whether `code` is the worker's own, or the same source for an earlier version of its runtime. */
+  /** Whether `code` is the worker's own code, or was bundled from the same source for an earlier runtime version. */
   isOwnSource(code: MachineCode): boolean {
     return isSameCode(code, this.own) || this.#earlierHashes.includes(code.hash);
   }
@@ -103,7 +107,7 @@ export class CodeLibrary {
     if (isSameCode(code, this.own)) return this.#program;
     if (versionOf(code) !== null || versionOf(this.own) !== null) {
       const message = `the log is for ${describeCode(code)}, and this worker has ${describeCode(this.own)}`;
-      throw new ScriptoriumError('CODE_MISSING', `${message}; start it with the program that wrote the log`);
+      throw new ScriptoriumError('CODE_MISSING', `${message}; start the worker with the program that wrote the log`);
     }
     const bundle = this.#others.get(code.hash) ?? (await this.#find(code));
     this.#others.delete(code.hash);
@@ -113,8 +117,8 @@ export class CodeLibrary {
   }
 
   /**
-   * Fetches `code` from the scribes, or else bundles the file of that name beside the worker's own module. When an
-   * operator starts a code upgrade, the new code exists only as such a file.
+   * Fetches `code` from the scribes. If that fails, bundles the file `code.file` in the folder of the worker's own
+   * module. When an operator starts a code upgrade, the new code exists only as such a file.
    */
   async #find(code: OfferedCode): Promise<Bundle> {
     try {
@@ -141,6 +145,6 @@ export const codeMissing = (code: MachineCode, why: string): ScriptoriumError =>
   new ScriptoriumError(
     'CODE_MISSING',
     `the state machine is ${describeCode(code)}, and ${why}; ` +
-      "start a worker with that module, or put it beside this worker's, and try again",
+      "start a worker with that module, or put the module in the same folder as this worker's module, and try again",
     { outcome: 'not-executed' },
   );

@@ -13,14 +13,18 @@ import { findPackage } from './native-packages.ts';
 const ownRequire = createRequire(import.meta.url);
 /** For each loaded bundle, by its name in stack traces: a function that maps a position to the user's file and line. */
 const locators = new Map<string, (line: number, column: number) => string | null>();
-/** Appended to each bundle's text as a comment. Otherwise `import` would return its cached instance of the module. */
+/**
+ * Counts the loads. The count is appended to each bundle's text as a comment, which makes the text unique. Otherwise
+ * `import` would return its cached instance of the module.
+ */
 let loads = 0;
 
 /**
  * Evaluates a program, and returns the state machine's factory that it exports. Each call makes a new instance of a
  * bundle. This function replaces globals, so call it only in a thread that is reserved for the state machine.
  * @param home - The URL of the worker's module. The search for native packages starts in its directory.
- * @param mayBeLogged - True if the code may come from a log, and must load even if its exports are ambiguous.
+ * @param mayBeLogged - True if the code may come from a log. Such code must load even if it exports several candidates
+ *   for the state machine (see exported-machine.ts).
  * @throws What the module's top level throws.
  */
 export async function loadProgram(program: Program, home: string, mayBeLogged = false): Promise<unknown> {
@@ -37,12 +41,12 @@ export async function loadProgram(program: Program, home: string, mayBeLogged = 
   return exportedMachine(await (runtime?.load(program.text, load) ?? load()), mayBeLogged);
 }
 
-/** Rethrows an error from loading a bundle. Adds a remedy if the bundle tried to open a file beside its module. */
+/** Rethrows an error from loading a bundle. Adds a remedy if the code tried to open a file relative to its module. */
 export function rethrowExplained(error: unknown): never {
   if (!(error instanceof Error)) throw error;
   error.message = error.message.replaceAll(/data:text\/javascript;base64,[\w+/=]*/g, 'the bundle');
   if (error.message.includes(NOWHERE))
-    error.message += '; a state machine is bundled and cannot open files beside it, so `import` the file';
+    error.message += '; a bundled state machine cannot open files next to its module, so `import` the file instead';
   throw error;
 }
 

@@ -1,6 +1,7 @@
 /**
- * Handles native packages, which load binaries from their own directory and so cannot be bundled. Bundling records only
- * their name and version. A worker that loads the bundle must find that exact version installed.
+ * Handles the native packages that a state machine imports. Such packages load binaries from their own directory, and
+ * so cannot be bundled. A bundle records only their name and version. A worker that loads the bundle must have that
+ * exact version installed.
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -32,7 +33,7 @@ function hasBinary(directory: string): boolean {
 
 /**
  * Returns a function that loads the package, or a path inside it. The package may be installed under any alias, so that
- * two versions can coexist during a deploy. Throws if no `node_modules` in or above the directory `home` has it.
+ * two versions can coexist during a deploy. Throws if the package is in no `node_modules` in or above `home`.
  */
 export function findPackage({ name, version, directory }: NativePackage, home: string): (inside: string) => unknown {
   for (const root of candidates(resolve(home, directory), home)) {
@@ -43,7 +44,7 @@ export function findPackage({ name, version, directory }: NativePackage, home: s
     return (inside) => require(manifest.exports === undefined ? `${root}${inside || '/'}` : `${name}${inside}`);
   }
   const alias = `${name.replace(/^@.*\//, '')}-${version}@npm:${name}@${version}`;
-  throw new Error(`it needs the native package ${name}@${version}; install that too: npm install ${alias}`);
+  throw new Error(`it needs the native package ${name}@${version}; run \`npm install ${alias}\``);
 }
 
 function* candidates(first: string, home: string): Generator<string, void> {

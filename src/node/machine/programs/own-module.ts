@@ -3,8 +3,8 @@
  *
  * Workers load a machine's module in each state machine thread, and store its code on the scribes. If that module were
  * the application, the application's server would start again in each thread, and its secrets would be stored. This
- * happens when the machine is defined in the application's file, or when a bundler has joined the two. Both cases are
- * recognized from the text of the bundle, before any of the code runs.
+ * happens when the machine is defined in the application's file, or when a bundler has merged the two into one file.
+ * Both cases are recognized from the text of the bundle, before any of the code runs.
  */
 import { basename, extname } from 'node:path';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -24,7 +24,7 @@ export function checkOwnModule(path: string, text: string): void {
   if (IMPORTS_TESTING.test(text)) throw wrongPlace(path, `the state machine is in ${path}, together with its test`);
 }
 
-/** Returns the error for a machine that lacks its own module. `path` is the file that defines it; null if unknown. */
+/** Returns the error for a machine that is not in a module of its own. `path` is its file, or null if unknown. */
 export function wrongPlace(path: string | null, problem: string): ScriptoriumError {
   const application = path === null ? 'app.js' : basename(path);
   const stem = application.startsWith('machine.') ? 'rules' : 'machine';
@@ -39,7 +39,7 @@ export function wrongPlace(path: string | null, problem: string): ScriptoriumErr
   import machine from './${file}';
   const node = await startNode({ directory, machine });
 
-If you have these two files, and bundle the application, then build the machine beforehand, and import what was built:
+If you already have these two files and you bundle the application, build the machine first and import the built file:
 
   npx scriptorium build --machine ${file} --out ${stem}.built.js
 

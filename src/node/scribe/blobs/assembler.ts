@@ -3,8 +3,8 @@
  * leader logs a plan (wire/data-blob-plan.ts): a list of ranges to copy from earlier commands and other data blobs.
  * bulk-scanner.ts passes each committed plan to the assembler, which carries out one plan at a time.
  *
- * The copies are sorted, so each source is read once and in order. Every copied byte is covered by a checksum that has
- * been checked. If a plan cannot be carried out, repair.ts later fetches the data blob from another scribe.
+ * The ranges are sorted, so each source is read once and in order. Every copied byte is verified against a checksum.
+ * If a plan cannot be carried out, repair.ts later fetches the data blob from another scribe.
  */
 import { crc32c } from '../../../base/addon/addon.ts';
 import { BufferPool } from '../../../base/buffer-pool.ts';
@@ -47,7 +47,7 @@ export class DataBlobAssembler {
   readonly #readLog: ReadLog;
   readonly #failed: () => void;
   readonly #turn = new Semaphore(1);
-  /** Large enough to keep the memory for one data blob of the usual size, and the buffer for reading its sources. */
+  /** Reuses memory. The pool has room for one data blob of the usual size, plus the buffer for reading its sources. */
   readonly #pool = new BufferPool(20 * 1024 * 1024);
   /** The most recent plans, by the id of the data blob that each builds. `index` is the plan's log entry. */
   readonly #plans = new Map<number, { readonly index: Index; readonly outcome: Promise<void> }>();
@@ -100,7 +100,7 @@ export class DataBlobAssembler {
   async assembled(id: number): Promise<void> {
     await this.#plans.get(id)?.outcome;
     if (this.#keeper.files.find(id) === undefined)
-      throw new ScriptoriumError('RANGE_GONE', `this scribe has not followed the plan of data blob ${id}`);
+      throw new ScriptoriumError('RANGE_GONE', `this scribe has not assembled data blob ${id} from its plan`);
   }
 
   /**
@@ -160,7 +160,7 @@ const bySource = (one: Copy, other: Copy): number => one.source - other.source |
 const mismatch = (): ScriptoriumError =>
   new ScriptoriumError('CORRUPT', 'the plan of a data blob does not match the bytes that this disk has');
 
-/** Carries out one copy into `dataBlob`. `bytes` is the part of the source that begins at its offset `start`. */
+/** Copies one range into `dataBlob`. `bytes` holds the range's source, beginning at the source's offset `start`. */
 function place(
   { offset, length, to }: Omit<Copy, 'source'>,
   bytes: Uint8Array,
@@ -183,7 +183,10 @@ function addInReads({ source, offset, length, to }: Copy, copies: DataBlobCopy[]
     });
 }
 
-/** Groups spans into reads. A group ends once it has READ_BYTES, so the largest is about twice that size. */
+/**
+ * Groups spans, which are merged ranges of at most 1 MiB, into reads. A group ends once it has READ_BYTES, so the
+ * largest group is about twice that size.
+ */
 function* readsOf<Span extends DataBlobRange>(spans: readonly Span[]): Generator<readonly Span[], void> {
   let read: Span[] = [];
   let blocks = 0;

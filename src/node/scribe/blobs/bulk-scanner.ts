@@ -1,8 +1,8 @@
 /**
  * Scans the committed log on this disk for bulk batches: batches that carry an out-of-line value or the plan of a data
  * blob. The scanner reads only each batch's stub (its header), never the content.
- * - An out-of-line value is not copied. Its place in the journal's segment is registered as a part of its data blob,
- *   and the journal is kept from reusing that segment (storage/blobs/kept-segments.ts).
+ * - An out-of-line value is not copied. Its position in a journal segment is registered as a part of its data blob,
+ *   and the journal is prevented from reusing that segment (storage/blobs/kept-segments.ts).
  * - A plan is passed to assembler.ts, which builds the data blob.
  *
  * The scanner must never process an uncommitted entry, because a new leader may still replace that entry.
@@ -23,8 +23,8 @@ import type { JournalStore } from '../log-store.ts';
 /** How long a request waits for this scribe's log to catch up. */
 const LAG_MILLIS = 2000;
 /**
- * How long `keep` fails because of a damaged batch, which leaves time to repair the batch. After that, the batch is
- * accepted as a gap in its data blob. Otherwise a batch that no scribe can read would keep the log from being dropped.
+ * How long a damaged batch makes `keep` fail. The failures leave time to repair the batch. Afterwards the batch is
+ * accepted as a gap in its data blob, or else a batch that no scribe can read would block log compaction forever.
  */
 const REPAIR_MILLIS = 30_000;
 
@@ -52,11 +52,11 @@ export class BulkScanner {
   readonly #damaged = new Map<Index, number>();
   /** True from the start of a `keep` until a `keep` has succeeded. */
   #isSaveDue = false;
-  /** The out-of-line values up to this index no longer depend on the log: `keep` has saved where they lie. */
+  /** The out-of-line values up to this index no longer depend on the log, because `keep` has saved their positions. */
   #keptThrough: Index = 0;
   /** The id of the newest data blob for which an out-of-line value was scanned. */
   #lastDataBlob = 0;
-  /** True while a scan runs that `logChanged` has started. */
+  /** True while a scan started by `logChanged` is running. */
   #isFollowing = false;
 
   constructor(options: ScannerOptions) {
@@ -120,8 +120,8 @@ export class BulkScanner {
   }
 
   /**
-   * Saves durably where the scanned out-of-line values lie, so that their entries can be dropped from the log. Rejects
-   * with CORRUPT while a damaged batch may still be repaired, and with the errors of the file system.
+   * Durably saves the positions of the scanned out-of-line values, so that their entries can be dropped from the log.
+   * Rejects with CORRUPT while a damaged batch may still be repaired, or with an error of the file system.
    */
   keep(): Promise<void> {
     return this.#turn.run(1, async () => {
@@ -131,7 +131,7 @@ export class BulkScanner {
       await this.#options.files.kept.save();
       for (const [index, since] of this.#damaged)
         if (systemClock.now() - since < REPAIR_MILLIS)
-          throw new ScriptoriumError('CORRUPT', `entry ${index} is damaged here, and is being repaired`);
+          throw new ScriptoriumError('CORRUPT', `entry ${index} is damaged on this scribe, and is being repaired`);
       this.#isSaveDue = false;
       assert(this.#keptThrough <= scanned && scanned <= this.scanned, 'the scan of the log never moves backwards');
       this.#keptThrough = scanned;
@@ -139,19 +139,19 @@ export class BulkScanner {
   }
 
   /**
-   * Skips the entries up to `index`. Call this before the start of the log moves to a snapshot at that index. Until the
-   * journal has dropped the skipped entries, it may still hold entries among them that were never committed.
+   * Skips the entries up to `index`. Call this before the start of the log moves to a snapshot at that index. The
+   * journal may still hold uncommitted entries below that index until it drops them, and they must not be scanned.
    */
   skipTo(index: Index): void {
     this.scanned = Math.max(this.scanned, index);
   }
 
-  /** Deletes the kept segments that hold nothing of use. It runs here so that it never overlaps a scan. */
+  /** Deletes the kept segments that are no longer needed. The scanner does this so that it never overlaps a scan. */
   sweep(): Promise<void> {
     return this.#turn.run(1, () => this.#options.files.kept.sweep());
   }
 
-  /** Repeats a `keep` that has failed. */
+  /** Calls `keep` again if the last call has not succeeded. */
   async keepIfDue(): Promise<void> {
     if (this.#isSaveDue) await this.keep();
   }
@@ -190,7 +190,7 @@ export class BulkScanner {
     this.#lastDataBlob = Math.max(this.#lastDataBlob, run.dataBlob === 0 ? index : run.dataBlob);
     if (run.blocks === 0 || !wants(run.dataBlob)) return;
     await files.kept.hold(run.segment);
-    // Before the hold took effect, the journal may have moved the batch and released the segment. If so, start over.
+    // Before `hold` took effect, journal compaction may have moved the batch and freed the segment. If so, start over.
     if (this.#next(index - 1, index)?.segment !== run.segment) await this.#take(index);
     else if (wants(run.dataBlob)) files.addRun(run);
   }

@@ -5,9 +5,11 @@
  *   on.
  * - It is cold: the archive has a verified copy, and tiering is on. The leader then lets a scribe evict its own copy.
  *
- * A catalog passes three stages. It is received; it takes effect once the archive has the log up to its index; and the
- * dead data blobs are deleted ("pruned") once this disk's log has reached that index and no backup is reading. A disk
- * that is short of space waits for none of this.
+ * A catalog goes through three stages:
+ * 1. The scribe receives it.
+ * 2. It takes effect, once the archive has the log up to the catalog's index.
+ * 3. Its dead data blobs are deleted ("pruned"), once this disk's log has reached that index and no backup is reading.
+ * A scribe that is short of disk space skips the waits in stages 2 and 3.
  */
 
 import type { Alarms } from '../../../base/alarms/alarms.ts';
@@ -23,14 +25,18 @@ import { BLOB_BLOCK_BYTES, type Piece, type Pieces } from '../../../wire/blob.ts
 import { type DataBlobCatalog, deadBy, MAX_DATA_BLOBS } from '../../../wire/data-blob.ts';
 import type { Unarchived } from '../retention/plan.ts';
 
-/** A running backup holds off deletions. Its hold ends after this time unless renewed, even if its link stays open. */
+/**
+ * A running backup blocks deletions by taking a hold. The hold expires after this time unless it is renewed, even if
+ * the backup's link stays open.
+ */
 const HOLD_MILLIS = 60_000;
 /** The pause before a catalog that has to wait is checked again. */
 const RETRY_MILLIS = 250;
 /**
  * Thresholds for tiering, as fractions of the space that data blobs may use. Eviction begins above `evictAbove`, which
- * leaves the rest of the space for new data during an outage of the archive. It ends at `evictDownTo`. Cold data blobs
- * are fetched again only up to `takeBackUpTo`. The gaps keep data blobs from being evicted and fetched over and over.
+ * leaves the rest of the space for new data during an outage of the archive. Eviction ends at `evictDownTo`. Evicted
+ * data blobs are fetched again only up to `takeBackUpTo`. The distance between the thresholds keeps data blobs from
+ * being evicted and fetched over and over.
  */
 const SHARE = { evictAbove: 0.5, evictDownTo: 0.4, takeBackUpTo: 0.3 };
 /** With tiering off, cold data blobs are fetched again up to this fraction of the space. The rest is for new data. */
@@ -66,10 +72,14 @@ interface WaitingFacts extends Unarchived {
 
 /**
  * Holds back catalogs until the archive has the log up to their index. The archive then also has every data blob that
- * they declare dead. Nothing is held back if the dead data blobs exceed `maxUnarchivedBytes` or the disk runs short.
+ * they declare dead. Nothing is held back if the dead data blobs exceed `maxUnarchivedBytes`, or if the disk is short
+ * of space.
  */
 export class WaitingCatalogs {
-  /** If only the newest catalog were kept, an archive that always lags a little would never reach its index. */
+  /**
+   * The oldest waiting catalog is kept in addition to the newest. An archive that always lags a little never reaches
+   * the index of the newest catalog, but does reach that of the oldest.
+   */
   #oldest: DataBlobCatalog | null = null;
   #newest: DataBlobCatalog | null = null;
 
@@ -182,14 +192,14 @@ export class DataBlobKeeper {
     return id <= this.#options.coldThrough();
   }
 
-  /** True if this scribe should have the data blob: it is not dead, and is not a cold data blob that is absent here. */
+  /** Returns true if this scribe should have the data blob. False if it is dead, or if it is both cold and absent. */
   wants(id: number): boolean {
     return !this.#isDead(id) && (!this.isCold(id) || this.files.find(id) !== undefined);
   }
 
   /**
-   * Receives a catalog, and returns true if it contains news. Even an old catalog is safe to accept, because a dead
-   * data blob never becomes live again.
+   * Receives a catalog, and returns true if it has new information. Even an old catalog is safe to accept, because a
+   * dead data blob never becomes live again.
    */
   hear(catalog: DataBlobCatalog): boolean {
     this.#options.checkMember();
@@ -231,8 +241,8 @@ export class DataBlobKeeper {
   }
 
   /**
-   * Copies a data blob that lies in kept segments into a file of its own, so that the segments can be deleted. Resolves
-   * with false if that is not possible now.
+   * Copies a data blob whose bytes are in kept journal segments into a file of its own, so that the segments can be
+   * deleted. Resolves with false if that is not possible now.
    */
   async rewrite(id: number, pieces: () => Pieces): Promise<boolean> {
     const { files } = this;
@@ -248,8 +258,8 @@ export class DataBlobKeeper {
   }
 
   /**
-   * Measures for how many more bytes of out-of-line values this disk has room. `bytes` is the size of the values that
-   * wait at the leader, or 0 if none wait. If waiting values do not fit, the disk counts as full.
+   * Resolves with the number of bytes that this disk can still take for out-of-line values. `bytes` is the size of the
+   * values that are waiting at the leader, or 0. If those values do not fit, the disk counts as full.
    */
   async spaceForOutOfLineValues(bytes: number): Promise<number> {
     const headroom = this.#count >= MAX_DATA_BLOBS ? 0 : (await this.#options.headroomBytes()) - this.#promisedBytes;
@@ -280,14 +290,17 @@ export class DataBlobKeeper {
     this.#promisedBytes += size;
     try {
       if ((await this.#options.headroomBytes()) < this.#promisedBytes || this.#count >= MAX_DATA_BLOBS)
-        throw new ScriptoriumError('NO_SPACE', `this disk has no room for a data blob of ${size} bytes beside its log`);
+        throw new ScriptoriumError('NO_SPACE', `this disk has no room for both its log and a ${size}-byte data blob`);
       await this.files.store(id, counted());
     } finally {
       written(left);
     }
   }
 
-  /** The number of blobs on this disk, plus the live data blobs that are absent: a catalog must list those too. */
+  /**
+   * The count that MAX_DATA_BLOBS limits: the blobs on this disk, plus the live data blobs that are absent from it. The
+   * absent ones count because a catalog must list them too.
+   */
   get #count(): number {
     return this.#newest.live.reduce(
       (sum, id) => sum + Number(this.files.find(id) === undefined),
@@ -358,9 +371,10 @@ export class DataBlobKeeper {
   }
 
   /**
-   * Deletes the data blobs that the catalog in effect declares dead. This waits for running backups. It also waits
-   * until this disk's log has reached the catalog's index: if only this disk survives, it must have every data blob
-   * that its log refers to. A disk that is short of space does not wait, because its log might never get that far.
+   * Deletes the data blobs that the catalog in effect declares dead. The deletion waits for running backups. It also
+   * waits until this disk's log has reached the catalog's index: if only this disk survives, it must have every data
+   * blob that its log refers to. A disk that is short of space does not wait, because without more space its log might
+   * never reach that index.
    */
   async #pruneIfDue(): Promise<void> {
     this.#cancelRetry();

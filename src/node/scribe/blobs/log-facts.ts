@@ -12,7 +12,7 @@ import type { ScribeDriver } from '../driver.ts';
 import { type JournalStore, reaches } from '../log-store.ts';
 import type { BlobStoreOptions } from './store.ts';
 
-/** Returns the facts, which `BlobStoreOptions` describes one by one. `own` is the storage uuid of this scribe. */
+/** Returns the facts; see `BlobStoreOptions` for the meaning of each. `own` is the storage uuid of this scribe. */
 export function factsOfLog(driver: ScribeDriver, store: JournalStore, own: StorageUuid) {
   /** The newest configuration that this scribe knows of. It may not be in this scribe's log yet. */
   const newest = () => driver.core.peers.configuration;

@@ -1,7 +1,7 @@
 /**
  * Decides whether a scribe stores an object, which is a snapshot or a bundle of code. Uploads from workers and copies
  * from other scribes both pass through here. An object is refused if the scribe is not a member, is busy or has no
- * room, or if it is a snapshot that does not fit the log. storage/blobs/object-store.ts does the writing.
+ * room, or if it is a snapshot that is inconsistent with the log. storage/blobs/object-store.ts does the writing.
  */
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { assert } from '../../../core/assert.ts';
@@ -37,8 +37,9 @@ export class ObjectKeeper {
   /**
    * Stores an object. Rejects like `ObjectStore.store`, and also with SNAPSHOT_REFUSED and OVERLOADED.
    *
-   * `known` is given when the object is copied from another scribe: its size, and the last log index that it covers.
-   * Such an object is refused at once if it cannot fit, and no snapshot with a higher index is dropped to make room.
+   * `known` is given when the object is copied from another scribe. It holds the object's size, and the last log index
+   * that the object covers. Such an object is refused immediately if the disk has no room. When making room for it,
+   * the scribe keeps all snapshots with a higher index.
    */
   async store(
     kind: ObjectKind,
@@ -48,7 +49,7 @@ export class ObjectKeeper {
   ): Promise<void> {
     const { labels, checkMember, hasSpaceFor, changed } = this.#options;
     const makeSpace = (): void => {
-      // Unverified snapshots may wait forever, because the worker that uploaded them may have died.
+      // Drop unverified snapshots. They may never be verified, because the worker that uploaded them may have died.
       labels.discardThrough(known?.covers);
       changed(true);
     };
@@ -57,7 +58,7 @@ export class ObjectKeeper {
       throw new ScriptoriumError('OVERLOADED', `this scribe is already receiving ${MAX_UPLOADS} objects`);
     if (!hasSpaceFor(known?.bytes ?? labels.newest?.bytes ?? 0)) {
       makeSpace();
-      // The size of an upload was only guessed from the last snapshot. Try it anyway, since the state may have shrunk.
+      // An upload's size is only guessed from the last snapshot. Accept the upload, since the state may have shrunk.
       if (known !== undefined)
         throw new ScriptoriumError('NO_SPACE', `this disk has no room for ${known.bytes} more bytes`);
     }
@@ -78,7 +79,8 @@ export class ObjectKeeper {
   }
 
   /**
-   * Records durably that a worker has verified a snapshot. Rejects with SNAPSHOT_REFUSED if it does not fit the log.
+   * Records durably that a worker has verified a snapshot. Rejects with SNAPSHOT_REFUSED if the snapshot is
+   * inconsistent with the log.
    */
   async markVerified(id: ObjectId, verification: Verification): Promise<void> {
     const { labels, changed } = this.#options;
@@ -91,7 +93,7 @@ export class ObjectKeeper {
     if (snapshot === null || this.#options.takes(snapshot)) return;
     throw new ScriptoriumError(
       'SNAPSHOT_REFUSED',
-      'the snapshot contradicts the log of this scribe, or is older than its start',
+      'the snapshot contradicts the log of this scribe, or is older than the start of that log',
     );
   }
 }

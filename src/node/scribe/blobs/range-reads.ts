@@ -24,8 +24,8 @@ export interface RangeReceiver {
   /** Throws if too many earlier replies still wait to be sent to this reader. */
   checkReady(): void;
   /**
-   * Sends `reply`, and may write the frame's header into the PIECE_HEADROOM_BYTES in front of it. Returns true if the
-   * memory can be reused at once.
+   * Sends `reply`. The PIECE_HEADROOM_BYTES in front of `reply` may be overwritten with the frame's header. Returns
+   * true if the memory of `reply` can be reused immediately.
    */
   send(reply: Uint8Array): boolean;
 }
@@ -59,14 +59,15 @@ export class RangeReads {
   }
 
   /**
-   * Waits for requested out-of-line values that may be in the unscanned part of the log. A reader can learn that a
-   * value is committed before this scribe does, and must not get the answer that the value does not exist.
+   * Waits for requested out-of-line values that `BulkScanner` may not have reached yet. Such a value becomes readable
+   * only when the scanner has found it in the committed log. A reader can learn of the commit before this scribe does,
+   * and must not get the answer that the value does not exist.
    */
   async #awaitOutOfLineValues(ranges: readonly BlockRange[]): Promise<void> {
     const scanner = this.#scanner;
     const mayCome = ({ id, block, blocks }: BlockRange): boolean =>
       typeof id === 'number' && (this.#files.find(id)?.blocks ?? 0) < block + blocks && scanner.mayBring(id);
     if (ranges.some(mayCome) && !(await scanner.until(() => !ranges.some(mayCome))))
-      throw new ScriptoriumError('UNREACHABLE', 'this scribe has not heard yet that these bytes are committed; retry');
+      throw new ScriptoriumError('UNREACHABLE', 'this scribe does not know yet that the data is committed; try again');
   }
 }

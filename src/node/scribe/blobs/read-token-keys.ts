@@ -3,7 +3,7 @@
  * MAC) the ranges of data blobs that a client may read. The scribe checks the MAC when the client asks for the ranges.
  *
  * Keys exist only in memory and are replaced often, and a token expires with its key. So expiry needs no synchronized
- * clocks, and a worker whose certificate was revoked soon cannot make valid tokens any more.
+ * clocks. Also, a worker whose certificate is revoked loses the ability to make valid tokens when its last key expires.
  */
 import { timingSafeEqual } from 'node:crypto';
 import type { Clock } from '../../../base/clock.ts';
@@ -43,7 +43,7 @@ export class ReadTokenKeys {
       return;
     throw new ScriptoriumError(
       'FORBIDDEN',
-      'the read token has expired, or is not for these ranges; ask a worker again',
+      'the read token has expired, or is not valid for these ranges; request a new token from a worker',
     );
   }
 }

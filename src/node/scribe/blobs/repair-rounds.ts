@@ -18,7 +18,7 @@ const MAX_PAUSE_MILLIS = 10_000;
 /** After a failed round, the pause is at least as long as that round took, within these bounds. */
 const MIN_RETRY_MILLIS = 1000;
 const MAX_RETRY_MILLIS = 60_000;
-/** The rate limit for fetching: 48 MiB/s. That leaves most of a disk and of a gigabit link to the log. */
+/** The rate limit for fetching: 48 MiB/s. This leaves most of the bandwidth of a disk or a gigabit link for the log. */
 const FETCH_BYTES_PER_MILLI = (48 * 1024 * 1024) / 1000;
 
 /** Runs one round, and resolves with the errors that occurred. One blob that fails does not stop work on the others. */
@@ -49,8 +49,8 @@ export class RepairRounds {
   }
 
   /**
-   * Waits until transferring `bytes` since the time `since` no longer exceeds the rate limit. Returns the current time,
-   * which is the `since` for the next call. Rejects after `stop`.
+   * Waits until `bytes / bytesPerMilli` milliseconds have passed since the time `since`, which enforces the rate limit.
+   * Returns the current time, to be passed as `since` in the next call. Rejects if `stop` has been called.
    */
   async throttle(since: number, bytes: number, bytesPerMilli = FETCH_BYTES_PER_MILLI): Promise<number> {
     const early = since + bytes / bytesPerMilli - systemClock.now();
@@ -88,7 +88,7 @@ export class RepairRounds {
       if (error === undefined) this.#alarms.clear(FAILING_REPAIR);
       else {
         this.#retryAt = now + Math.min(Math.max(now - since, MIN_RETRY_MILLIS), MAX_RETRY_MILLIS);
-        // A single failure may be a race with a newer snapshot or catalog. Raise the alarm only if it repeats.
+        // A newer snapshot or catalog can make a round fail harmlessly, so raise the alarm only if two fail in a row.
         if (this.#hasFailed)
           this.#alarms.raise(FAILING_REPAIR, 'a blob could not be fetched or repaired', { cause: error });
         else this.#pauseMillis = SOON_MILLIS;

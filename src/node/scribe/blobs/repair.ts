@@ -35,21 +35,24 @@ import type { ObjectKeeper, ObjectKeeperOptions } from './object-keeper.ts';
 import { RepairRounds } from './repair-rounds.ts';
 
 const SCRUB_BYTES_PER_MILLI = (8 * 1024 * 1024) / 1000;
-/** Within these bounds, the scrubber rests a hundred times as long as its pass took. */
+/**
+ * After each pass, the scrubber pauses for the minimum plus 100 times the duration of the pass, but never for longer
+ * than the maximum.
+ */
 const MIN_SCRUB_PAUSE_MILLIS = 2000;
 const MAX_SCRUB_PAUSE_MILLIS = 6 * 3600_000;
 /**
- * In the duration of a pass, one read counts for at most this long, plus the time that the rate limit gives its bytes.
- * Otherwise one stall of the disk, multiplied by a hundred, would postpone the next pass for minutes.
+ * When the pause is computed, the duration of the pass is capped at this much per read, plus the time that the rate
+ * limit requires. Otherwise one stall of the disk, multiplied by 100, would postpone the next pass for minutes.
  */
 const MAX_SCRUB_STEP_MILLIS = 50;
-/** A round stops fetching data blobs after this time, so that an urgent snapshot need not wait for all of them. */
+/** A round stops fetching data blobs after this time, so that the next round can fetch an urgently needed snapshot. */
 const ROUND_MILLIS = 5000;
 
 /** The last log index that a verified snapshot covers; 0 for a bundle. */
 const indexOf = ({ verified }: ListedObject): number => verified?.snapshot.id.index ?? 0;
 
-/** True if no scribe has a readable copy. A wrong hash does not count, because another copy may still be right. */
+/** True if `error` means that no scribe has a readable copy. After a wrong hash, another copy may still be good. */
 const isLost = (error: unknown): boolean => isCorrupt(error) && !(error instanceof WrongHash);
 
 export interface RepairOptions extends Pick<ObjectKeeperOptions, 'takes'> {
@@ -58,11 +61,11 @@ export interface RepairOptions extends Pick<ObjectKeeperOptions, 'takes'> {
   readonly alarms: Alarms;
   /** The addresses of the other scribes; null while this scribe's membership state forbids it to store anything. */
   peers(): readonly string[] | null;
-  /** How many other scribes must answer, so that they and this scribe together include a member of every quorum. */
+  /** The number of other scribes that must answer. Together with this scribe, that many overlap with every quorum. */
   enough(): number;
   /**
-   * True while this scribe catches up to become a voter. It then fetches without a rate limit, or it might never
-   * finish.
+   * True while this scribe is catching up to become a voter. It then fetches without a rate limit, because it might
+   * otherwise never catch up.
    */
   isJoining(): boolean;
   /** The index of the last entry that was dropped from the start of the log; 0 if none was. */
@@ -88,8 +91,9 @@ export class BlobRepair {
   missingDataBlobs: readonly Pick<FoundDataBlob, 'id' | 'size'>[] = [];
   readonly repaired = { objects: 0, dataBlobs: 0 };
   /**
-   * True if the last round has fetched all objects and data blobs that could be fetched, and had so little to do that
-   * the other scribes cannot have got far ahead meanwhile. A joining scribe waits for this before it becomes a voter.
+   * True if the last round fetched all objects and data blobs that were available, and at most one data blob was
+   * absent. After a longer round, the other scribes could be far ahead again. A joining scribe does not become a voter
+   * until this is true.
    */
   hasCaughtUp = false;
   readonly #store: RepairParts;
@@ -147,7 +151,8 @@ export class BlobRepair {
     const failures = errors.filter((error) => codeOf(error) !== 'RANGE_GONE');
     const answered = Math.min(answers.length, described.answers.length);
     this.hasCaughtUp = 2 * answered >= links.length && hasDataBlobs && failures.every(isLost);
-    // Files whose metadata is damaged are deleted only after all scribes have answered, and nothing is missing here.
+    // Delete files with damaged metadata only when they cannot be needed: all scribes have answered, and no blob is
+    // missing here.
     if (answered > 0 && answered === links.length && hasDataBlobs && errors.length === 0 && !this.#isStartMissing) {
       for (const id of labels.unknown) labels.drop(id);
       files.kept.forgetUnknown();
@@ -155,15 +160,16 @@ export class BlobRepair {
     return failures;
   }
 
-  /** True if this disk lacks the snapshot after which its log starts. */
+  /** True if the start of the log was dropped, and this disk does not have the snapshot that replaces it. */
   get #isStartMissing(): boolean {
     const logStart = this.#store.options.logStart();
     return logStart > 0 && this.#store.labels.atStart(logStart) === null;
   }
 
   /**
-   * Selects the listed objects to fetch, if they are absent here: all bundles, the snapshot after which the log starts,
-   * and the newest snapshot. Other snapshots are not fetched, because this scribe may have dropped them on purpose.
+   * Selects the objects to fetch from those that the other scribes have listed. This scribe needs all bundles, the
+   * snapshot that replaces the dropped start of its log, and the newest snapshot. Objects that it already has are left
+   * out. Other snapshots are not fetched, because this scribe may have deleted them on purpose.
    */
   #wantedObjects(listed: readonly ListedObject[]): readonly ListedObject[] {
     const { labels, options } = this.#store;
@@ -180,8 +186,8 @@ export class BlobRepair {
   }
 
   /**
-   * Fetches one object. `covers` is the last log index of a new snapshot, and otherwise 0. While this scribe's log ends
-   * before that index, the rate limit does not apply, or the scribe might never catch up.
+   * Fetches one object. For a snapshot that is new to this scribe, `covers` is the snapshot's last log index; otherwise
+   * it is 0. While the local log ends before `covers`, the rate limit is lifted so that the scribe can catch up.
    */
   async #fetchObject(
     holders: readonly BlobHolder[],
@@ -215,21 +221,23 @@ export class BlobRepair {
     await scanner.scan();
     dataBlobs.hear(newestCatalog(lists));
     const { found } = findDataBlobs(
-      // Ignore incomplete copies of cold data blobs. The leader can bring a whole copy from the archive.
+      // Ignore incomplete copies of cold data blobs, because the leader can get a complete copy from the archive.
       lists.map((list) => ({
         ...list,
         dataBlobs: list.dataBlobs.filter(({ id, isWhole }) => isWhole || !dataBlobs.isCold(id)),
       })),
       dataBlobs.catalog,
     );
-    // Do not fetch a data blob that will still arrive through this scribe's own log. A joining scribe also fetches the
-    // data blobs from before the newest snapshot, because it may never receive that part of the log.
+    // A data blob is assembled from entries of the log, so fetch it only if the scanner has already passed those
+    // entries. A joining scribe also fetches the data blobs from before the newest snapshot, because it may never
+    // receive that part of the log.
     const due = found.filter(
       ({ id, lastIndex }) => lastIndex <= scanner.scanned || (options.isJoining() && id <= covered),
     );
     const elsewhere = new Set(found.map(({ id }) => id));
-    // Look for data blobs that no other scribe has. Use the newest catalog, even if it still waits for the archive:
-    // a lost data blob stalls the archive, so the catalog that lists it might never take effect.
+    // Look for data blobs that no other scribe has. A catalog takes effect only when the archive has reached its index,
+    // but use the newest received catalog anyway. A lost data blob stalls the archive, so the catalog that lists it
+    // might never take effect.
     const { live, open } = dataBlobs.receivedCatalog;
     const nowhere = [
       ...live.filter((id) => !open.includes(id)).map((id) => ({ id, size: 0 })),
@@ -241,12 +249,13 @@ export class BlobRepair {
     this.missingDataBlobs = [...due, ...nowhere].filter(isWanted);
     const gone = nowhere.find(isWanted);
     if (gone !== undefined)
-      errors.push(new ScriptoriumError('CORRUPT', `no other scribe that answers has data blob ${gone.id}`));
+      errors.push(new ScriptoriumError('CORRUPT', `none of the other reachable scribes has data blob ${gone.id}`));
     const isLittle = due.filter((dataBlob) => isWanted(dataBlob) && files.find(dataBlob.id) === undefined).length <= 1;
     this.hasCaughtUp &&= isLittle;
     let spentMillis = 0;
     let { spareBytes } = dataBlobs;
-    // First fetch the needed data blobs. Then take back cold data blobs, from the end of the list, while there is room.
+    // First fetch the needed data blobs. Then, while there is room, fetch the cold data blobs that are absent here,
+    // starting from the end of the list.
     for (const dataBlob of [...due.filter(isWanted), ...due.filter(({ id }) => !dataBlobs.wants(id)).reverse()]) {
       this.rounds.signal.throwIfAborted();
       const comesBack =
@@ -267,14 +276,14 @@ export class BlobRepair {
   }
 
   /**
-   * Fetches one data blob. A new copy is stored even if some of its blocks are lost on all scribes. But an existing
-   * damaged copy is replaced only by a whole copy.
+   * Fetches one data blob. If some of its blocks are lost on all scribes, the remaining blocks are still stored. The
+   * exception is a local copy that is already damaged, which is replaced only by a complete copy.
    */
   async #fetchDataBlob({ id, size, sources }: FoundDataBlob): Promise<void> {
     const { files, dataBlobs, options } = this.#store;
     const { blocks = 0, isDamaged = false } = files.find(id) ?? {};
     const bytes = Math.max(size, blocks * BLOB_BLOCK_BYTES);
-    if (bytes === 0) throw new ScriptoriumError('CORRUPT', `every copy of data blob ${id} is cut short`);
+    if (bytes === 0) throw new ScriptoriumError('CORRUPT', `every copy of data blob ${id} is truncated`);
     let isWhole = true;
     const onLost = isDamaged ? undefined : () => (isWhole = false);
     const pieces = readBlob(this.#withOwn(id, sources), id, bytes, { onLost });
@@ -285,7 +294,7 @@ export class BlobRepair {
     options.log.info({ id }, 'a damaged data blob was repaired from the other scribes');
   }
 
-  /** Puts this disk first among the sources of a blob if it has a copy, so that only the bad blocks are fetched. */
+  /** Returns the sources of a blob. A local copy comes first, so that only its bad blocks are fetched from `peers`. */
   #withOwn(id: BlobId, peers: readonly BlobSource[]): readonly BlobSource[] {
     const { files } = this.#store;
     return files.find(id) === undefined ? peers : [ownDisk('this disk', files), ...peers];
@@ -298,7 +307,7 @@ export class BlobRepair {
   async #scrub(): Promise<void> {
     const { files, labels, options } = this.#store;
     const logStart = options.logStart();
-    // The journal scrubs the out-of-line values that are still in the log.
+    // Skip data blobs whose out-of-line values are still in the log, because the journal scrubs those.
     const dataBlobs = files.dataBlobs.filter(({ lastIndex }) => lastIndex <= logStart);
     const first = systemClock.wallMillis() % Math.max(1, dataBlobs.length);
     const since = systemClock.now();
@@ -310,7 +319,8 @@ export class BlobRepair {
     const key = 'the scribe cannot scrub its blobs';
     let hasFailed = false;
     const failed = (cause: unknown): void => {
-      // Damage is reported through `onDamage`, and a blob may be deleted at any time.
+      // These errors are not failures of the scrubber. Damage is reported separately, and a blob may be deleted or
+      // closed at any time.
       if (['CORRUPT', 'RANGE_GONE', 'CLOSED'].includes(codeOf(cause))) return;
       hasFailed = true;
       options.alarms.raise(FAILING_JOB, key, { key, cause });

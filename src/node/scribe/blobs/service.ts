@@ -1,8 +1,8 @@
 /**
  * Answers the requests about blobs that arrive on one link to a scribe (wire/blob-protocol.ts): reads, lists, uploads,
  * and the leader's instructions on what to keep. Each link has its own `BlobService`, which passes the work to the
- * shared blob store (store.ts). When the link closes, its unfinished uploads are abandoned and its holds on blobs are
- * released.
+ * shared blob store (store.ts). When the link closes, its unfinished uploads are abandoned, and the blobs that it has
+ * protected from deletion are released.
  */
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -60,7 +60,7 @@ class Upload {
     return Promise.race([written, this.stored]);
   }
 
-  /** Marks the end of the blob, and resolves when the blob is durable. Only an object needs a `descriptor`. */
+  /** Marks the end of the blob, and resolves when the blob is durable. `descriptor` is null for a data blob. */
   complete(descriptor: Descriptor | null): Promise<void> {
     const blob = this.#blob;
     this.#expect(blob.kind === 'dataBlob' ? this.#blocks === blocksIn(blob.size) : descriptor?.kind === blob.kind);
@@ -79,7 +79,7 @@ class Upload {
   #expect(isInOrder: boolean): void {
     if (isInOrder && !this.#queue.includes(null)) return;
     this.abandon();
-    throw new ScriptoriumError('CORRUPT', 'the pieces of an upload are out of order, or do not match its announcement');
+    throw new ScriptoriumError('CORRUPT', 'the pieces of an upload are out of order or do not match the declared blob');
   }
 
   async *#pieces(): AsyncGenerator<Piece, void> {
@@ -89,7 +89,7 @@ class Upload {
         next.written();
         continue;
       }
-      if (this.#isAbandoned) throw new ScriptoriumError('UNREACHABLE', 'the upload was given up');
+      if (this.#isAbandoned) throw new ScriptoriumError('UNREACHABLE', 'the upload was abandoned');
       const cancel = systemClock.setTimer(ABANDONED_MILLIS[this.#blob.kind], () => this.abandon());
       await new Promise<void>((resolve) => (this.#wake = resolve)).finally(cancel);
     }
@@ -171,7 +171,7 @@ export class BlobService {
         return await scanner.reach(call.through).then(() => scanner.keep());
       case 'retainDataBlobs': {
         if (!dataBlobs.hear(call.catalog)) return;
-        // If the new catalog lists a data blob that should be here by now, start a round of repair.
+        // If the new catalog lists a data blob that this scribe should already have, fetch it from the other scribes.
         const isAbsent = (id: number): boolean =>
           id <= scanner.scanned && dataBlobs.wants(id) && files.find(id) === undefined;
         return call.catalog.live.some((id) => isAbsent(id) && !assembler.isPlanned(id)) ? missed() : undefined;
@@ -188,7 +188,7 @@ export class BlobService {
 
   #begin(number: number, blob: NewBlob): void {
     if (this.#uploads.size >= MAX_UPLOADS || this.#uploads.has(number))
-      throw new ScriptoriumError('OVERLOADED', 'too many blobs are sent at once');
+      throw new ScriptoriumError('OVERLOADED', 'too many blob uploads are in progress on this link');
     const upload = new Upload(this.#store, blob);
     this.#uploads.set(number, upload);
     const failed = (error: unknown): void => {
@@ -218,7 +218,7 @@ export class BlobService {
     await this.#store.objects.markVerified(id, { ...verification, verifiedMillis });
   }
 
-  /** Lists all bundles and all verified snapshots. Unverified snapshots are not offered to anybody. */
+  /** Lists all bundles and all verified snapshots. Unverified snapshots are left out. */
   #listObjects(): ListedObject[] {
     const { labels } = this.#store;
     return labels.all.flatMap((object) => {

@@ -10,8 +10,8 @@
  * - The scribe finds it missing or damaged, and fetches it from another scribe (repair.ts).
  *
  * object-keeper.ts and data-blob-keeper.ts decide which blobs are accepted, and the latter deletes unneeded data blobs.
- * range-reads.ts serves reads, and read-token-keys.ts authorizes those of clients. This file connects the parts,
- * reports their status, and compacts the kept segments in which little is still needed.
+ * range-reads.ts serves reads, and read-token-keys.ts authorizes the reads of clients. This file connects the parts and
+ * reports their status. It also compacts the kept segments whose content is mostly no longer needed.
  */
 
 import { FAILING_COMPACTION, FAILING_JOB, FAILING_REPAIR, NOTABLE_MILLIS } from '../../../base/alarms/kinds.ts';
@@ -34,7 +34,7 @@ import { RangeReads } from './range-reads.ts';
 import { ReadTokenKeys } from './read-token-keys.ts';
 import { BlobRepair, type RepairOptions } from './repair.ts';
 
-/** How often to look for segments to compact. This polls, because the journal does not report releasing a segment. */
+/** How often to look for segments to compact. Polling is needed, as the journal releases segments without notice. */
 const COMPACTION_MILLIS = 1000;
 /** A status lists at most this many damaged objects, and as many missing objects. */
 const MAX_LISTED = 16;
@@ -71,14 +71,15 @@ export class BlobStore {
     const checkMember = (): void => {
       if (this.repair.rounds.signal.aborted) throw new ScriptoriumError('UNREACHABLE', 'this scribe is stopping');
       if (options.peers() === null)
-        throw new ScriptoriumError('SNAPSHOT_REFUSED', 'this disk belongs to no member of the cluster');
+        throw new ScriptoriumError('SNAPSHOT_REFUSED', 'this scribe is not a member of the cluster');
     };
     this.options = options;
     this.files = files;
     this.labels = labels;
     this.objects = new ObjectKeeper({ ...options, checkMember });
-    // A waiting plan may copy from data blobs that a later catalog declares dead. To delay their deletion, report the
-    // log as reached only up to the entry before the oldest waiting plan.
+    // A plan that has not been carried out yet may copy from data blobs that a later catalog declares dead. The keeper
+    // applies a catalog only when `reached()` is at least the catalog's index. So to delay the deletion, `reached()`
+    // stops at the entry before the oldest such plan.
     const reached = (): number => Math.min(options.reached(), this.assembler.oldestPlan - 1);
     this.dataBlobs = new DataBlobKeeper({ ...options, files, checkMember, reached });
     this.assembler = new DataBlobAssembler(this.dataBlobs, (...wanted) => entries.readBytes(...wanted), this.missed);
@@ -154,7 +155,7 @@ export class BlobStore {
     this.#compaction.stop();
   }
 
-  /** Resolves when nothing writes to the disk any more. The links must have been closed. */
+  /** Stops the store, and resolves when it no longer writes to the disk. Close the scribe's links first. */
   async stop(): Promise<void> {
     this.halt();
     await Promise.allSettled([
@@ -167,7 +168,10 @@ export class BlobStore {
     await this.files.close();
   }
 
-  /** Retries a failed `keep` of the scanner, and then compacts. If one step fails, the other may make room for it. */
+  /**
+   * Retries the scanner's `keep` if its last call failed, and then compacts. The second step runs even if the first one
+   * fails, because either step may free the disk space that the other needs.
+   */
   async #keepAndCompact(): Promise<void> {
     const { alarms } = this.options;
     const steps = { keep: () => this.scanner.keepIfDue(), compact: () => this.#compact() };

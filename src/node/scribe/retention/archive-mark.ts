@@ -1,7 +1,8 @@
 /**
- * Tracks up to which log index the archive is complete. A scribe keeps the entries and data blobs that the archive
- * still lacks. Only the leader talks to the archive, so the scribe relies on the leader's reports. The index is not
- * stored: after a restart, nothing counts as archived until the next report, which errs on the side of keeping data.
+ * Tracks, on a scribe, up to which log index the archive is complete. The scribe must keep the entries and data blobs
+ * that are not archived yet. Only the leader talks to the archive, so the scribe relies on the leader's reports. The
+ * index is not saved to disk. After a restart, nothing counts as archived until the next report, so the scribe errs on
+ * the side of keeping data.
  */
 
 import type { Configuration, Index } from '../../../core/types.ts';
@@ -20,14 +21,14 @@ export class ArchiveMark implements Unarchived {
     this.maxUnarchivedBytes = maxUnarchivedBytes;
   }
 
-  /** The last entry that the archive has. Infinite if the cluster has no archive, so that nothing waits for one. */
+  /** The index of the last archived entry. Infinite if the cluster has no archive, so that no data is kept for it. */
   get archived(): Index {
     const { archive } = this.#configuration();
     if (archive === undefined) return Number.POSITIVE_INFINITY;
     return this.#report?.url === archive.url ? this.#report.index : 0;
   }
 
-  /** Records the leader's report. It replaces even a higher index, because the archive may have lost objects. */
+  /** Records the leader's report, even if its index is lower than before: the archive may have lost objects. */
   hear(report: ArchiveReport): void {
     this.#report = report;
   }

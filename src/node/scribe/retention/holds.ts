@@ -9,7 +9,10 @@ import type { Index } from '../../../core/types.ts';
 
 /** A hold expires this long after the reader's last read. */
 const LEASE_MILLIS = 60_000;
-/** A hold outlasts its link by this long. The reader may reconnect, or go on from a snapshot to the log after it. */
+/**
+ * A hold lasts for at most this long after the reader's link has closed. In that time, the reader may reconnect, or a
+ * reader that has finished a snapshot may begin to read the entries after it.
+ */
 const GRACE_MILLIS = 3000;
 const MAX_HOLDS = 4096;
 

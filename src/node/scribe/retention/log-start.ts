@@ -1,9 +1,9 @@
 /**
  * Keeps a scribe's disk from filling up. It has two jobs:
- * - It drops the start of the log and old snapshots, as plan.ts decides. An entry is dropped only if a whole, verified
- *   snapshot on the same disk covers it (R24), and only after trying to preserve its out-of-line value.
- * - It reserves space for the next snapshot. Only a snapshot lets the log be dropped, so a disk that the log had filled
- *   completely could never be freed. If the space cannot be reserved, new commands have to wait.
+ * - It drops old log entries and old snapshots, as plan.ts decides. An entry is dropped only if an intact,
+ *   verified snapshot on the same disk covers it (R24), and only after an attempt to preserve its out-of-line value.
+ * - It reserves space for the next snapshot. Entries can be dropped only after a snapshot is stored, so without the
+ *   reserve, a disk that the log had filled could never be freed. While the space cannot be reserved, commands wait.
  *
  * log.ts calls `moveUp` whenever the snapshots or the free space change, and `durable` as the log grows. Constants
  * whose names end in `_SEGMENTS` are sizes, as fractions of one segment of the journal.
@@ -52,16 +52,16 @@ interface Kept extends KeptSnapshot {
 }
 
 /**
- * The space that is always set aside, twice over: in the reserve file for a small snapshot, and in the journal for the
- * first entry of a new leader and for membership changes.
+ * The minimum space that is set aside in each of two places. In the reserve file, it is for a small snapshot. In the
+ * journal, it is for the first entry of a new leader and for membership changes.
  */
 const MIN_HEADROOM_SEGMENTS = 1 / 16;
 /**
- * A log smaller than this is not worth a snapshot, and may grow even without room for one. Otherwise the commands that
- * delete data could not be stored.
+ * A log smaller than this is not worth a snapshot, and may grow even if there is no room for a snapshot. Otherwise a
+ * nearly full disk would also block the commands that delete data.
  */
 const MIN_LOG_SEGMENTS = 1 / 8;
-/** The next snapshot is expected to exceed the last snapshot by this fraction of the log written since. */
+/** The expected size of the next snapshot is `snapshotBytes + GROWTH * logBytes`; see `DiskFacts`. */
 const GROWTH = 1 / 4;
 
 interface DiskFacts extends DiskSpace {
@@ -81,8 +81,8 @@ export const isShortOfSpace = ({ freeBytes, segmentBytes, isFull, snapshotBytes,
   isFull || freeBytes < snapshotBytes + logBytes + segmentBytes;
 
 /**
- * True if the next data blobs may be refused for lack of space. This needs its own check: appends to named logs would
- * stop, so the log would never grow enough to make `isShortOfSpace` true.
+ * True if the next data blobs may be refused for lack of space. `isShortOfSpace` does not catch this case: when data
+ * blobs are refused, appends to named logs stop, so the log never grows enough to make `isShortOfSpace` true.
  */
 const crowdsOutDataBlobs = (disk: DiskFacts): boolean =>
   (disk.dataBlobBytes ?? 0) > 0 && disk.freeBytes < reserveOf(disk) + (disk.dataBlobBytes ?? 0);
@@ -105,7 +105,7 @@ export function snapshotReserveOf({ freeBytes, segmentBytes, snapshotBytes, logB
   return freeBytes > 2 * expectedBytes + 16 * segmentBytes ? Math.min(expectedBytes, segmentBytes) : expectedBytes;
 }
 
-/** The space that data blobs must leave free, so that the log can grow by a segment before it is short of space. */
+/** Returns the space that data blobs must leave free, so that the log can grow by a segment before `isShortOfSpace`. */
 const reserveOf = ({ segmentBytes, snapshotBytes, logBytes }: DiskFacts): number =>
   snapshotBytes + logBytes + 2 * segmentBytes;
 
@@ -113,7 +113,8 @@ export class LogStart {
   readonly #parts: LogStartParts;
   readonly #segmentBytes: number;
   /**
-   * The snapshot that the core was last told to start the log at. On a full disk, the journal records that only later.
+   * The snapshot that was last passed to the core as the new start of the log. On a full disk, the journal may not have
+   * recorded that start yet.
    */
   #chosenStart: VerifiedSnapshot | null = null;
   /**
@@ -121,14 +122,12 @@ export class LogStart {
    * of day, because one wrong clock could then make the scribe drop entries too early.
    */
   #knownSince = new Map<VerifiedSnapshot['id'], number>();
-  /**
-   * True until the journal has durably moved the start of the log to `#chosenStart`. No snapshot is dropped meanwhile.
-   */
+  /** True until the journal has durably moved the log's start to `#chosenStart`. While true, all snapshots are kept. */
   #isJournalBehind = false;
   #durableWriteSequence = 0;
   /** True while `#hasKept` is preserving out-of-line values in the background. */
   #isKeeping = false;
-  /** The snapshot for which `#hasKept` has just finished. It is set only during the `moveUp` that follows. */
+  /** The snapshot whose out-of-line values `#hasKept` has just preserved. Non-null only during the next `moveUp`. */
   #keptFor: Kept | null = null;
   #isReserving = false;
   /** True if the last attempt to resize the reserve failed for lack of space. */
@@ -160,14 +159,15 @@ export class LogStart {
   }
 
   /**
-   * How many more bytes data blobs may take if the file system has `freeBytes`. Negative if the log itself lacks room.
+   * Returns how many more bytes data blobs may use if the file system has `freeBytes` free. The result is negative if
+   * the log itself is running out of room.
    */
   headroomForDataBlobs(freeBytes: number): number {
     const disk = this.#disk(freeBytes);
     return disk.freeBytes - reserveOf(disk);
   }
 
-  /** Runs `moveUp` if that is due. Call this when records have become durable, with the last one's number if known. */
+  /** Runs `moveUp` if it is due. Call this when records have become durable, with the last one's number if known. */
   durable(writeSequence = 0): void {
     this.#durableWriteSequence = Math.max(this.#durableWriteSequence, writeSequence);
     const { position } = this.#parts.log.sizes;
@@ -181,8 +181,8 @@ export class LogStart {
   }
 
   /**
-   * Runs retention once: resizes the reserve, moves the start of the log if a snapshot is due, and drops unneeded
-   * snapshots. Call this at startup, when the snapshots or the free space have changed, and periodically.
+   * Runs retention once: resizes the reserve, moves the start of the log to a newer snapshot if plan.ts says so, and
+   * drops unneeded snapshots. Call this at startup, periodically, and when the snapshots or the free space change.
    */
   moveUp(): void {
     const { log, store, driver } = this.#parts;
@@ -192,8 +192,8 @@ export class LogStart {
     const disk = this.#disk();
     this.#reserve(disk);
     const before = this.#facts(disk);
-    // Even if the start does not move, give the core the snapshot at the current start. The core takes its
-    // configuration from that snapshot, and may lack it if an earlier copy of the snapshot was lost.
+    // Even if the start does not move, pass the snapshot at the current start to the core, which takes its
+    // configuration from that snapshot. The core may not have it yet, if the snapshot was lost and then stored again.
     const start =
       nextStart(before) ?? before.snapshots.findLast(({ isWhole, index }) => isWhole && index === before.logStart);
     if (
@@ -225,8 +225,8 @@ export class LogStart {
    * Returns true if the log up to `start` can be dropped without losing out-of-line values. Otherwise it begins to
    * preserve them (`BulkScanner.keep`), returns false, and runs `moveUp` again afterwards.
    *
-   * If preserving fails for lack of space, the log is dropped anyway. That is safe, because a snapshot counts as
-   * verified only after a quorum of scribes has preserved its values.
+   * If preserving fails for lack of space, the entries are dropped anyway. That is safe, because a snapshot counts as
+   * verified only after a quorum of scribes has preserved the out-of-line values up to that snapshot.
    */
   #hasKept(start: Kept): boolean {
     const { index, isReached } = start;
@@ -253,8 +253,8 @@ export class LogStart {
   }
 
   /**
-   * Resizes the reserve for the next snapshot. While the reserve cannot grow enough, commands must leave two segments
-   * free, which makes them wait on a disk that is nearly full.
+   * Resizes the reserve for the next snapshot. While the reserve cannot grow enough, the journal's headroom is raised
+   * to two segments. On a nearly full disk, that makes new commands wait.
    */
   #reserve(disk: DiskFacts): void {
     const { log, store, budget, blobs } = this.#parts;

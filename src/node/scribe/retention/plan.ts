@@ -1,7 +1,7 @@
 /**
  * The retention policy of a scribe, as pure functions: where the log should start, and which snapshots to keep.
- * log-start.ts carries out the decisions. A log always starts at index 0, or right after a whole, verified snapshot on
- * the same disk. Moving the start to a newer snapshot drops the entries before it.
+ * log-start.ts carries out the decisions. A log always starts at index 0, or right after a verified, undamaged
+ * ("whole") snapshot on the same disk. Moving the start to a newer snapshot drops the entries that the snapshot covers.
  *
  * Old entries ("history") are still useful to the archive and to readers that lag. So the start stays at an older
  * snapshot until the configured retention has passed, the archive has the entries, and no reader holds them (holds.ts).
@@ -13,13 +13,13 @@ import type { Index } from '../../../core/types.ts';
 import type { Retention } from '../../../wire/objects.ts';
 
 /**
- * A slow reader stops delaying the move to a snapshot once the log after that snapshot has reached both of these sizes:
- * HOLD_FACTOR times the configured retention, and HOLD_SHARE times the size of the snapshot. The second size matters
- * for a large state, whose snapshots are about one state's size of log apart.
+ * A slow reader can delay moving the log's start to a snapshot, but only until the log after that snapshot has the size
+ * `max(HOLD_FACTOR * retention.bytes, HOLD_SHARE * snapshot.bytes)`. The second term matters for a large state: the log
+ * grows by about the state's size between two snapshots, which can be far more than the retention.
  */
 const HOLD_FACTOR = 3;
 const HOLD_SHARE = 3 / 4;
-/** At most this many snapshots are kept only because somebody is reading them. */
+/** At most this many snapshots are kept only because a reader is still reading them. */
 const MAX_HELD = 2;
 
 /** A verified snapshot on this disk. */
@@ -28,9 +28,9 @@ export interface KeptSnapshot {
   readonly index: Index;
   readonly bytes: number;
   readonly isWhole: boolean;
-  /** The entries before the snapshot are kept until the log after it has this size, or the snapshot has this age. */
+  /** The entries before the snapshot are kept until `logBytes` or `ageMillis` reaches its limit in this setting. */
   readonly retention: Retention;
-  /** Time since the snapshot was verified, or since the scribe started if that is shorter. */
+  /** Time since the snapshot was verified, or since the scribe started, whichever is shorter. */
   readonly ageMillis: number;
   /** Size of the log after the snapshot. */
   readonly logBytes: number;
@@ -42,7 +42,7 @@ export interface KeptSnapshot {
 export interface Unarchived {
   /** The archive has all entries up to this index. Infinite if there is no archive. */
   readonly archived: Index;
-  /** The most bytes of log that are kept for the archive. The same limit applies separately to dead data blobs. */
+  /** Maximum bytes of log to keep for the archive. The same number of bytes of dead data blobs may be kept as well. */
   readonly maxUnarchivedBytes: number;
 }
 
@@ -59,7 +59,10 @@ export interface RetentionFacts<Kept extends KeptSnapshot> extends Unarchived {
   /** The first entry that the disk cannot read; infinite if there is none. */
   readonly firstDamaged: Index;
   readonly isShortOfSpace: boolean;
-  /** True if new data blobs need the space. Entries are then still kept for the archive, but no longer for readers. */
+  /**
+   * True if the disk may have no room for the next data blobs. Old entries are then still kept for the archive, but no
+   * longer for readers.
+   */
   readonly crowdsOutDataBlobs?: boolean;
 }
 
@@ -77,8 +80,8 @@ export function nextStart<Kept extends KeptSnapshot>(facts: RetentionFacts<Kept>
     if (isHeld) return logBytes >= Math.max(HOLD_FACTOR * retention.bytes, HOLD_SHARE * bytes);
     return logBytes >= retention.bytes || ageMillis >= retention.millis;
   };
-  // If old entries or the snapshot at the start are damaged, move past the damage at once. Waiting for a repair may be
-  // useless, because the other scribes drop their old entries too.
+  // If old entries or the snapshot at the log's start are damaged, move the start past the damage immediately. Waiting
+  // for a repair may be useless, because the other scribes drop their old entries too.
   const isStartSound = logStart === 0 || snapshots.some(({ index, isWhole }) => isWhole && index === logStart);
   const sound = later.find(({ index }) => !isStartSound || index >= firstDamaged);
   return later.findLast((snapshot) => snapshot === sound || isDue(snapshot)) ?? null;

@@ -3,7 +3,7 @@
  * code of the state machine. A skip order leaves out a poison entry, a command that kills the state machine (R33).
  *
  * On the leader, this file appends such orders and reports their outcome. On every worker, it carries out committed
- * skip orders. A leader that has stopped before a poison entry keeps offering its leadership to the other workers.
+ * skip orders. A leader that has stopped before a poison entry repeatedly tries to transfer its leadership.
  */
 import type { Clock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -16,9 +16,9 @@ import type { DriverObserver, WorkerDriver } from '../driver.ts';
 import { stillUnknown } from '../health/cluster-view.ts';
 import type { PoisonEntries } from './poison-entries.ts';
 
-/** Delay before the restart that follows a skip order. The reply to the operator must leave before the links close. */
+/** How long a worker delays its restart after a skip order, so that its reply to the operator is sent first. */
 const ANSWER_MILLIS = 100;
-/** A leader that has stopped before a poison entry offers its leadership at this interval, in election timeouts. */
+/** A leader that is stuck before a poison entry tries to transfer its leadership every this many election timeouts. */
 const TIMEOUTS_BETWEEN_OFFERS = 2;
 
 interface AdminCommandsOptions {
@@ -45,12 +45,13 @@ export class AdminCommands implements DriverObserver {
 
   /**
    * Orders all workers to skip a log entry. Resolves when the order is committed. Rejects with CHANGE_REFUSED if this
-   * worker has not stopped before that entry, and with NOT_LEADER.
+   * worker has not stopped before that entry. Rejects with NOT_LEADER if this worker does not lead.
    */
   skip(index: Index): Promise<void> {
     const driver = this.#driver;
     if (driver.isStopped || !driver.core.canPropose) return Promise.reject(driver.notLeader());
-    if (this.#options.poison.skipped.has(index)) return Promise.resolve(); // the answer to the first request was lost
+    // If the entry is already skipped, this request is a retry after a lost answer.
+    if (this.#options.poison.skipped.has(index)) return Promise.resolve();
     const refusal = this.#options.poison.whyNotSkip(index);
     return refusal === null ? this.#append(encodeSkipBatch(driver.nextPlace(), index)) : Promise.reject(refusal);
   }
@@ -69,8 +70,8 @@ export class AdminCommands implements DriverObserver {
       this.#obeySkip(skipped, firstIndex);
       this.#done(firstIndex);
     }
-    // This worker applies nothing from a poison entry on. Report those entries as applied anyway, so that the core
-    // frees their memory. After a skip order, the state is rebuilt from the scribes' log.
+    // A stuck worker applies neither the poison entry nor any later entry. Report those entries as applied anyway, so
+    // that the core frees their memory. After a skip order, the worker rebuilds its state from the scribes' log.
     const last = lastIndex(batches[batches.length - 1] as Batch);
     const { stuckAt } = this.#options.poison;
     if (stuckAt !== null && stuckAt <= last) this.#driver.step({ kind: 'applied', index: last });
@@ -118,8 +119,8 @@ export class AdminCommands implements DriverObserver {
   }
 
   /**
-   * Records that the entry `order` skips the entry `index`. If the state machine has already received the skipped
-   * entry, or has stopped before it, the worker restarts to rebuild its state without that entry.
+   * Carries out the skip order at log index `order`, which skips the entry at `index`. If the state machine has already
+   * received the skipped entry, or has stopped before it, the worker restarts to rebuild its state without that entry.
    */
   #obeySkip(index: Index, order: Index): void {
     const { poison, clock, restart } = this.#options;
@@ -133,7 +134,7 @@ export class AdminCommands implements DriverObserver {
     });
   }
 
-  /** Keeps offering the leadership while this leader is stuck before a poison entry. Another worker may get past it. */
+  /** Keeps trying to transfer leadership while this leader is stuck. Another worker may survive the poison entry. */
   #offerLeadership(): void {
     const { poison, clock, timing } = this.#options;
     if (this.#driver.isStopped || this.#driver.core.role !== 'leader' || poison.stuckAt === null) return;
@@ -145,9 +146,9 @@ export class AdminCommands implements DriverObserver {
   }
 }
 
-/** The outcome of an order that was in the log, but not committed, when this worker stopped leading. */
+/** Returns the error for an order that was in the log, but not committed, when this worker stopped leading. */
 const outcomeUnknown = (): ScriptoriumError =>
   new ScriptoriumError(
     'LEADERSHIP_LOST',
-    'another worker may lead now; the code upgrade or skip may still take effect, which `status` shows',
+    'this worker no longer leads, but the code upgrade or skip may still take effect; check `scriptorium status`',
   );

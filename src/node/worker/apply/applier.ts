@@ -6,7 +6,7 @@
  * - each entry reaches the state machine once, in log order;
  * - a code upgrade happens after all earlier entries are applied, and before any later entry;
  * - a query runs only after the log index that it must see is applied (R19);
- * - no entry is applied while `whilePaused` holds the state still, for example to hash or copy it.
+ * - no entry is applied during `whilePaused`, whose caller needs an unchanging state, for example to hash or copy it.
  */
 
 import type { Clock } from '../../../base/clock.ts';
@@ -19,21 +19,24 @@ import { baseAfter } from './snapshot-base.ts';
 
 /** Maximum size in bytes of the log entries in one `apply` call. A larger batch gets a call of its own. */
 const RUN_BYTES = 512 * 1024;
-/** Maximum number of batches in one `apply` call that return results. Results can be large and use much memory. */
+/** Maximum number of batches in one `apply` call whose results are wanted. Results can use much memory. */
 const MAX_WANTED = 2;
-/** Maximum number of unfinished `apply` calls, and of `read` calls. With two, the thread never waits for work. */
+/**
+ * Maximum number of unfinished `apply` calls. The same limit applies separately to `read` calls. With two, the thread
+ * finds the next call waiting when it finishes one.
+ */
 const MAX_RUNS = 2;
 /** Maximum number of queries in one call to the state machine. */
 const MAX_QUERIES = 1024;
-/** Interval at which waiting queries are checked for a passed deadline. */
+/** Interval at which waiting queries are checked for expired deadlines. */
 const SWEEP_MILLIS = 100;
-/** Number of answered queries that are remembered. They serve to test snapshots and new code. */
+/** Number of answered queries that are remembered. They are run again to test snapshots and new code. */
 const RECENT_QUERIES = 16;
 
 /** A query that never reaches the state machine. It is answered as soon as the log index that it needs is applied. */
 export const BARRIER = new Uint8Array(0);
 
-/** The thread that runs the state machine; see `MachineHost`. The simulator uses one that runs in virtual time. */
+/** The thread that runs the state machine; see `MachineHost`. The simulator has its own version, in virtual time. */
 export interface ApplyTarget {
   onCrash(listener: (error: ScriptoriumError) => void): void;
   apply(batches: readonly MachineBatch[]): PromiseLike<readonly (Uint8Array | null)[]>;
@@ -89,7 +92,7 @@ export class Applier {
   /** Index of the last code upgrade that the state machine has carried out; 0 if there was none. */
   #upgradedAt: Index = 0;
   #queries: Query[] = [];
-  /** Number of unfinished calls that run queries. They have a separate limit, so that log entries need not wait. */
+  /** Number of unfinished `read` calls. They are limited separately from `#runs`, so that they never delay entries. */
   #queryRuns = 0;
   readonly #recentQueries: Uint8Array[] = [];
   #answered = 0;
@@ -150,7 +153,7 @@ export class Applier {
     return this.#last === null ? start : baseAfter(this.#last, configured);
   }
 
-  /** Calls `work` between two entries, and applies no entry until it has ended. Queries are answered meanwhile. */
+  /** Calls `work` between two entries, and applies no entry until `work` has finished. Queries are still answered. */
   async whilePaused<T>(work: () => Promise<T>): Promise<T> {
     if (this.#stopped !== null) throw this.#stopped.error;
     this.#pauses++;
@@ -179,8 +182,8 @@ export class Applier {
   }
 
   /**
-   * Runs `query` once the entry `index` is applied. The reader gets DEADLINE_EXCEEDED if the query still waits at the
-   * time `until`. Otherwise a halted worker would pile up queries whose callers have left.
+   * Runs `query` once the entry `index` is applied. The reader gets DEADLINE_EXCEEDED if the query is still waiting at
+   * the time `until`. Without that deadline, a halted worker would pile up queries whose callers have given up.
    */
   query(index: Index, query: Uint8Array, until: number, reader: Reader): void {
     if (this.#stopped !== null) {
@@ -192,7 +195,10 @@ export class Applier {
     if (this.#queries.length === 1) this.#clock.afterThis(() => this.#serve()); // send concurrent queries together
   }
 
-  /** Stops answering from this state, because it has met an entry that an operator has since had skipped (R33). */
+  /**
+   * Stops using this state. Called when an operator has ordered the workers to skip an entry that this state machine
+   * has already reached (R33). The state must be rebuilt without that entry.
+   */
   discard(): void {
     this.#whyDiscarded = new ScriptoriumError('NO_LEADER', 'the state is being rebuilt without a skipped entry; retry');
     this.stop(this.#whyDiscarded);
@@ -220,7 +226,8 @@ export class Applier {
 
   /** Starts as many runs as are allowed, or begins a requested pause. */
   #pump(): void {
-    // A pause must not fall between a code upgrade and the applying of its entry: the state would match no log index.
+    // A code upgrade takes two steps: `upgradeCode`, and then a run that applies the upgrade's own entry. Do not pause
+    // between the two, because the state would match no log index.
     if (this.#pauses > 0 && this.#queue[0]?.firstIndex !== this.#upgradedAt) {
       if (this.#runs === 0) for (const { resolve } of this.#pausing.splice(0)) resolve();
       return;
@@ -264,9 +271,9 @@ export class Applier {
       },
       (error: unknown) => {
         if (this.#stopped !== null) return;
-        // Missing code is no reason to skip the upgrade: other workers may have upgraded and answered clients. But a
-        // later entry may skip the upgrade for another reason, so this worker stops before it and keeps reading the
-        // log.
+        // If the new code is missing, this worker must not skip the upgrade on its own, because other workers may have
+        // upgraded and answered clients. It stops applying before the upgrade, but keeps reading the log, because a
+        // later entry may order all workers to skip the upgrade.
         if (isScriptoriumError(error) && error.code === 'CODE_MISSING') {
           this.#poison.stopBefore(index, error.message, false);
           this.#handlers.failed(new ScriptoriumError('STATE_MACHINE_FAILED', error.message, { cause: error }));
@@ -281,7 +288,7 @@ export class Applier {
     assert(this.#runs < MAX_RUNS, 'the number of unfinished runs is bounded');
     assert(batches.length > 0 && batches.length === runnable.length, 'a run has batches, and passes on all of them');
     const { firstIndex } = batches[0] as Batch;
-    // A code upgrade counts its own entry as handed over, before the run that applies this entry.
+    // `#mustUpgradeCode` sets `#handed` to the upgrade's entry before a run applies it, so the two may be equal.
     assert(
       firstIndex > this.#handed || (firstIndex === this.#handed && firstIndex === this.#upgradedAt),
       'the state machine gets each entry once, in log order',
@@ -331,7 +338,7 @@ export class Applier {
         // Remember a copy of the query, because the caller may now reuse its buffer.
         if (answers[0] instanceof Uint8Array && (ready[0] as Query).reader.isHint !== true)
           this.#recentQueries[this.#answered++ % RECENT_QUERIES] = new Uint8Array((ready[0] as Query).query);
-        // If the answers are large, the host returns only the first ones. The other queries run again.
+        // If the answers are large, the host answers only the first queries. Queue the remaining queries again.
         const rest = ready.slice(answers.length);
         if (this.#stopped === null) this.#queries = [...rest, ...this.#queries];
         else for (const { reader } of rest) reader.reject(this.#stopped.error);
@@ -347,6 +354,8 @@ export class Applier {
 }
 
 const tooLate = (index: Index, applied: Index): ScriptoriumError =>
-  new ScriptoriumError('DEADLINE_EXCEEDED', `a read at ${index} waits for this worker, which has applied ${applied}`, {
-    outcome: 'not-executed',
-  });
+  new ScriptoriumError(
+    'DEADLINE_EXCEEDED',
+    `the read needs log entry ${index}, but this worker has applied the log only up to entry ${applied}`,
+    { outcome: 'not-executed' },
+  );

@@ -1,11 +1,15 @@
 /**
- * Keeps statistics on the batches that were committed since the worker's driver started. They tell when a snapshot is
- * due, and which data blobs may still grow. Synthetic load counts as bytes of log, but not as a change of the state.
+ * Keeps statistics on the batches that were committed since the worker's driver started. The worker uses them to decide
+ * when a snapshot is due, and which data blobs may still grow. Synthetic load counts towards the size of the log, but
+ * does not count as a change of the state.
  */
 import { assert } from '../../../core/assert.ts';
 import { type Batch, type EntryId, type Index, lastIndex } from '../../../core/types.ts';
 
-/** Number of recent data blobs that are tracked. A catalog, the list of live data blobs, never lags by this many. */
+/**
+ * How many recent data blobs are tracked. `dataBlobsOpenAfter` is called with the index of a new catalog (the list of
+ * live data blobs), and fewer than this many data blobs are opened after that index.
+ */
 const REMEMBERED_DATA_BLOBS = 64;
 
 export class CommitTally {

@@ -1,8 +1,10 @@
 /**
- * Tracks poison entries: log entries that kill the state machine. If an entry does so again and again, the worker stops
+ * Tracks poison entries: log entries that kill the state machine. If an entry does so repeatedly, the worker stops
  * applying before that entry. The worker can still lead and commit, so an operator can order all workers to skip the
- * entry (R33). A worker stops in the same way before a state hash that its own state does not match, and before a code
- * upgrade whose code it lacks. One object is kept across all restarts of a worker's state machine.
+ * entry (R33).
+ *
+ * A worker stops in the same way before a state hash that its own state does not match, and before a code upgrade whose
+ * code it does not have. A worker keeps one `PoisonEntries` across all restarts of its state machine.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -45,7 +47,8 @@ export class PoisonEntries {
   }
 
   /**
-   * Stops this worker before the state hash in the entry `index`. `start` is the index of the snapshot it began with.
+   * Stops this worker before the entry `index`, a state hash that its state does not match. `start` is the index of the
+   * snapshot from which that state was built.
    */
   diverged(index: Index, cause: string, start: Index): void {
     this.#divergedFrom = start;
@@ -69,18 +72,19 @@ export class PoisonEntries {
 
   /**
    * Returns true if restoring the snapshot at `index` may let this stopped worker continue. A snapshot that covers the
-   * entry always does. After a divergence any newer snapshot may help, because the cause may be any earlier entry.
+   * entry before which it stopped always does. After a divergence, any snapshot newer than `#divergedFrom` may help,
+   * because any entry since `#divergedFrom` may have caused the divergence.
    */
   isHelpedBy(index: Index): boolean {
     return this.#stuckAt !== null && (this.#stuckAt <= index || (this.#isDiverged && this.#divergedFrom < index));
   }
 
-  /** Records that the state machine was restored from the snapshot at `index`, which may end the stop. */
+  /** Records that the state machine was restored from the snapshot at `index`. This may let the worker continue. */
   passed(index: Index): void {
     if (this.isHelpedBy(index)) this.#stuckAt = null;
   }
 
-  /** Records that the entry `order` skips the entry `index`. Returns false if that entry was already skipped. */
+  /** Records that the entry `order` orders a skip of the entry `index`. Returns false if it was already skipped. */
   skip(index: Index, order = index + 1): boolean {
     if (this.#skipped.has(index)) return false;
     this.#skipped.add(index);
@@ -116,10 +120,12 @@ export class PoisonEntries {
     if (at === null) return null;
     if (!this.#maySkip) return new ScriptoriumError('HALTED', `${WRONG_MACHINE}: ${this.#cause}`);
     if (this.#isDiverged) {
-      const remedy = `have a worker that gives the logged answers take a snapshot, or accept other answers with \`scriptorium skip --index ${at}\``;
+      const remedy =
+        'take a snapshot on a worker whose state matches the log, ' +
+        `or accept the difference with \`scriptorium skip --index ${at}\``;
       return new ScriptoriumError('HALTED', `${this.#cause}; ${remedy}`);
     }
-    const remedy = `have it skipped with \`scriptorium skip --index ${at}\`, or fix the cause given here`;
+    const remedy = `fix that cause, or skip the entry with \`scriptorium skip --index ${at}\``;
     const message = `the state machine does not get past the entry at index ${at} (${this.#cause}); ${remedy}`;
     return new ScriptoriumError('HALTED', message);
   }

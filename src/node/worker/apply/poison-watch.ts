@@ -1,7 +1,9 @@
 /**
- * Gets a worker past a poison entry, a command that kills its state machine. There are two ways. An operator can have
- * the entry skipped, which this file allows only if no snapshot includes the entry. Or another worker has survived the
- * entry and stored a snapshot: this file polls the scribes for such a snapshot, and restarts the worker from it.
+ * Gets a worker past a poison entry, a command that kills its state machine. There are two ways:
+ *
+ * - An operator orders all workers to skip the entry. This file allows that only if no snapshot includes the entry.
+ * - Another worker has survived the entry and stored a snapshot. This file polls the scribes for such a snapshot, and
+ *   restarts the stuck worker from it.
  */
 
 import { periodicJob } from '../../../base/alarms/periodic-job.ts';
@@ -13,7 +15,10 @@ import type { ScribeStatus } from '../../../net/status/status.ts';
 import type { RunningWorker } from '../running-worker.ts';
 
 const POLL_MILLIS = 10_000;
-/** A worker whose state differs from a state hash polls faster, because it may be the only worker that is left. */
+/**
+ * A worker also stops if its state does not match a state hash in the log, and waits for a newer snapshot. It then
+ * polls faster, because it may be the only worker left to serve clients.
+ */
 const DIVERGED_POLL_MILLIS = 500;
 
 const covers = (status: ScribeStatus | null, index: Index): boolean => (status?.snapshot?.index ?? 0) >= index;
@@ -31,7 +36,7 @@ export class PoisonWatch {
   constructor(worker: RunningWorker) {
     this.#worker = worker;
     const millis = worker.options.poison.divergence === null ? POLL_MILLIS : DIVERGED_POLL_MILLIS;
-    const failure = 'the worker cannot tell whether a snapshot gets it past a poison entry';
+    const failure = 'the worker cannot check for a snapshot that would get it past a poison entry';
     this.#polls = periodicJob(worker.alarms, failure, millis, () => this.#poll());
   }
 
@@ -49,7 +54,7 @@ export class PoisonWatch {
     // Ask every scribe again and wait for all answers, because a cached status may be out of date.
     const statuses = await Promise.all(addresses.map((address) => scribeStatus(address, options.access)));
     if (statuses.some((status) => covers(status, index) || mayCover(status, index))) {
-      const message = `a snapshot covers entry ${index}; workers that stopped before it go on from there by themselves`;
+      const message = `a snapshot covers entry ${index}, so it cannot be skipped; workers that stopped before that entry continue from the snapshot automatically`;
       throw new ScriptoriumError('CHANGE_REFUSED', message);
     }
     const silent = addresses.filter((_, position) => statuses[position] === null);
@@ -66,10 +71,11 @@ export class PoisonWatch {
     if (stuckAt === null) return;
     const scribes = await peers.scribes(members.memberAddresses);
     const newest = Math.max(0, ...scribes.map(({ status }) => status.snapshot?.index ?? 0));
-    // Try a snapshot from before the entry only once. If it cannot be restored, the worker would restart for ever.
+    // After a state hash mismatch, even a snapshot from before `stuckAt` may help. Try each such snapshot only once: if
+    // it cannot be restored, the worker would otherwise restart forever.
     const hasTried = newest < stuckAt && newest === options.needs;
     if (hasTried || !options.poison.isHelpedBy(newest)) return;
-    const message = `a snapshot may get this worker past entry ${stuckAt}, before which it has stopped`;
+    const message = `this worker has stopped before entry ${stuckAt}, and a snapshot may get it past that entry`;
     restart(new ScriptoriumError('RANGE_GONE', message), Math.min(newest, stuckAt));
   }
 }

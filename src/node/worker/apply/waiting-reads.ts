@@ -1,6 +1,6 @@
 /**
  * Holds linearizable reads while the core determines their read index: the log index that must be applied before they
- * are answered. The driver then passes each read on to the applier.
+ * are answered. The worker's driver then passes each read on to the applier (applier.ts), which runs the query.
  */
 import type { Clock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -20,20 +20,20 @@ export class WaitingReads {
   #next = 1;
   #queryBytes = 0;
 
-  /** `maxBytes` bounds the size of all queries without an answer. */
+  /** `maxBytes` limits the total size of all unanswered queries. */
   constructor(maxBytes: number, clock: Pick<Clock, 'now'>) {
     this.#maxBytes = maxBytes;
     this.#clock = clock;
   }
 
   /**
-   * Registers a read, and returns the request number under which to ask for its read index. If too many bytes of
-   * queries wait already, rejects `reader` with OVERLOADED and returns null.
+   * Registers a read, and returns the request number under which to ask for its read index. If the unanswered queries
+   * would exceed `maxBytes`, rejects `reader` with OVERLOADED and returns null.
    */
   add(query: Uint8Array, timeoutMillis: number, reader: Reader): number | null {
     if (this.#queryBytes + query.length > this.#maxBytes) {
-      const waiting = `${this.#queryBytes} bytes of queries wait, the bound is ${this.#maxBytes}; slow down and retry`;
-      reader.reject(new ScriptoriumError('OVERLOADED', waiting));
+      const waiting = `${this.#queryBytes} bytes of queries are waiting; the limit is ${this.#maxBytes}`;
+      reader.reject(new ScriptoriumError('OVERLOADED', `${waiting}; slow down and retry`));
       return null;
     }
     this.#queryBytes += query.length;

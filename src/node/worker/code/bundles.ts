@@ -40,7 +40,7 @@ export async function fetchBundle(place: BundlePlace, code: MachineCode): Promis
     const distrust = whyDistrusted(place.access, stored);
     const bundle = distrust === null ? decodeBundle(stored, code.hash) : null;
     if (bundle !== null) return bundle;
-    why = `its bundle on the scribes is not trusted: ${distrust ?? 'it has another hash'}`;
+    why = `its bundle on the scribes is not trusted: ${distrust ?? 'its hash does not match'}`;
   }
   throw codeMissing(code, why);
 }
@@ -52,13 +52,13 @@ export async function fetchBundle(place: BundlePlace, code: MachineCode): Promis
 export async function storeBundle(place: BundlePlace, configuration: Configuration, bundle: Bundle): Promise<void> {
   const { access, scribes, signal } = place;
   const credentials = access.security?.credentials ?? null;
-  // Reuse a copy that is validly signed. Each new signature differs, so every leader would otherwise store another
-  // copy.
+  // Reuse a stored copy that has a valid signature. Signing the same bundle again gives different bytes, so without
+  // reuse every new leader would store one more copy.
   const { meta, bytes } =
     (await signedBefore(place, bundle).catch(() => null)) ??
     encodeBundle(bundle, (content) => (credentials === null ? '' : signCode(credentials, content)));
   if (bytes.length > MAX_BUNDLE_BYTES) {
-    const message = `the bundle has ${bytes.length} bytes, and the limit is ${MAX_BUNDLE_BYTES}; import less`;
+    const message = `the bundle has ${bytes.length} bytes, but the limit is ${MAX_BUNDLE_BYTES}; import less code into the state machine`;
     throw new ScriptoriumError('TOO_LARGE', message, { outcome: 'not-executed' });
   }
   await writeObject(access, scribes, storageOf(configuration).quorum, 'bundle', [bytes], meta, signal);

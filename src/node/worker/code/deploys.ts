@@ -1,11 +1,11 @@
 /**
  * Decides which code the cluster's state machine runs. The log is the authority: a code upgrade entry, also called an
  * order, makes all workers change their code at the same index. While this worker leads, this file:
- * - names the code in the log before the first command, so that the log always says which code answered;
+ * - records the code's identity in the log before the first command, so that the log shows which code ran each command;
  * - deploys new code automatically once all workers have been restarted with it;
  * - carries out the steps of an operator's `scriptorium upgrade-code`;
  * - keeps the bundle of the running code stored on the scribes.
- * An automatic deploy never orders code that has not passed a dry run on a copy of the state (dry-run.ts).
+ * An automatic deploy upgrades only to code that has passed a dry run on a copy of the state (dry-run.ts).
  */
 
 import { FAILING_JOB } from '../../../base/alarms/kinds.ts';
@@ -42,7 +42,10 @@ const AGREEING_POLLS = 3;
 const MIN_RETRY_MILLIS = 2000;
 const MAX_RETRY_MILLIS = 600_000;
 
-/** Rethrows an error from before the order was appended, as `not-executed`. Its own outcome was about a snapshot. */
+/**
+ * Rethrows an error with the outcome `not-executed`. Use it for steps before the code upgrade is appended. The error's
+ * original outcome describes that step, such as taking a snapshot, and not the upgrade.
+ */
 function notOrdered(cause: unknown): never {
   throw isScriptoriumError(cause)
     ? new ScriptoriumError(cause.code, cause.message, { outcome: 'not-executed' })
@@ -57,11 +60,11 @@ export class Deploys {
   #isNaming = false;
   /** Number of polls in a row in which all workers wanted the same new code. */
   #agreeing = 0;
-  /** The `#keyOf` the code that was last stored on the scribes; null if the code must be stored again. */
+  /** The key (see `#keyOf`) of the code that was last stored on the scribes; null if the code must be stored again. */
   #stored: string | null = null;
   /** The earliest time for the next attempt to store the running code, on the monotonic clock. */
   #storeAt = 0;
-  /** The `#keyOf` the running code when a snapshot last showed that it saves its whole state; null if none has. */
+  /** The key (see `#keyOf`) of the running code when `#verify` last succeeded; null until then. */
   #verified: string | null = null;
   readonly #unwatch: (() => void) | undefined;
   /** Number of deploys that hold writes back. It is a count, so that one deploy cannot end the hold of another. */
@@ -72,7 +75,7 @@ export class Deploys {
     this.#services = services;
     this.#worker = worker;
     this.#snapshots = snapshots;
-    const failure = 'the worker cannot tell whether code is to be deployed';
+    const failure = 'the worker cannot check whether new code needs to be deployed';
     this.#polls = periodicJob(worker.alarms, failure, POLL_MILLIS, () => this.#poll());
     this.#unwatch = worker.options.access.security?.credentials?.onChange(() => {
       this.#stored = null;
@@ -104,15 +107,16 @@ export class Deploys {
   }
 
   /**
-   * Names the code in the log, if that is due. Call this when the role changes, or entries are applied during a hold.
+   * Records the state machine's code in the log, if this worker leads and the log names no code yet. Call this when the
+   * worker's role changes, and when entries are applied while new commands are held back.
    */
   changed(): void {
     void this.#nameMachine();
   }
 
   /**
-   * Carries out one step of an operator's deploy. The order lists the code that the workers were started with as
-   * `overrides`. Otherwise the automatic deploy would at once bring that older code back.
+   * Carries out one step of an operator's deploy. The code upgrade lists, as `overrides`, the code that the workers
+   * were started with. Without that list, the automatic deploy would immediately bring the older code back.
    */
   async upgradeCode(
     { file, hash, settings }: OfferedCode,
@@ -128,7 +132,7 @@ export class Deploys {
     const overrides = named.filter((entry, at) => named.findIndex((other) => isSameCode(other, entry)) === at);
     const to = { file, hash, overrides: overrides.slice(0, MAX_OVERRIDES) };
     if (step === 'replay') return await this.#replay(to);
-    // Only a leader verifies the running code in a dry run, and this worker may have become the leader since then.
+    // The step `try` verifies the running code only on a leader, and this worker may not have been the leader then.
     if (this.#verified !== this.#keyOf(code)) await this.#verify(to).catch(notOrdered);
     await this.#store(to);
     await this.#order(to, condition);
@@ -137,13 +141,13 @@ export class Deploys {
   get #thread(): MachineHost {
     const thread = this.#worker.host.asThread();
     if (versionOf(thread.code) === null) return thread;
-    throw new ScriptoriumError('CHANGE_REFUSED', `the ${thread.machineName} of this program cannot be replaced`);
+    throw new ScriptoriumError('CHANGE_REFUSED', `the code of the built-in ${thread.machineName} cannot be replaced`);
   }
 
   /**
-   * The code that this worker was started with, if it should be deployed; otherwise null. It is not deployed if an
-   * operator's upgrade overrides it. If the log names this very code but still lists overrides, the code is deployed
-   * again to clear them.
+   * The code that this worker was started with, if it should be deployed; otherwise null. The code is not deployed if
+   * the latest code upgrade lists it in `overrides`, which means that an operator has replaced it. If the cluster
+   * already runs this worker's code but `overrides` is still set, the code is deployed again to clear that list.
    */
   get #wanted(): MachineCode | null {
     const logged = this.#worker.host.loggedCode;
@@ -202,7 +206,8 @@ export class Deploys {
   }
 
   /**
-   * Dry-runs `to` on a copy of the state, and rejects if it fails. A leader also verifies the old code and stores `to`.
+   * Dry-runs the new code `to` on a copy of the state, and rejects if it fails. A leader also verifies a snapshot of
+   * the running code, and stores `to` on the scribes.
    */
   async #try(to: MachineCode): Promise<void> {
     const isLeader = this.#isInCharge;
@@ -220,8 +225,9 @@ export class Deploys {
   }
 
   /**
-   * Deploys `to` without a snapshot of the running code. `to` replays the log on a copy, and is ordered only if it
-   * gives the same answers up to the last entry. All workers then rebuild their state with `to`.
+   * Deploys the code `to` without a snapshot of the running code. A copy of the state machine replays the log with
+   * `to`. The code upgrade is appended only if the copy gives the same results as the live state, up to the last entry.
+   * All workers then rebuild their state with `to`.
    */
   async #replay(to: MachineCode): Promise<void> {
     const { driver, host } = this.#worker;
@@ -233,7 +239,10 @@ export class Deploys {
     });
   }
 
-  /** Runs `check`, and then appends `codeUpgrade`. If `check` calls `holdWrites`, no command is appended in between. */
+  /**
+   * Runs `check`, and then appends `codeUpgrade`. If `check` calls `holdWrites`, new commands wait from that call until
+   * the upgrade has finished.
+   */
   async #orderAfter(check: (holdWrites: HoldWrites) => Promise<void>, codeUpgrade: CodeUpgrade): Promise<void> {
     const { driver, adminCommands } = this.#worker;
     let heldTerm: number | undefined;
@@ -242,7 +251,8 @@ export class Deploys {
         assert(heldTerm === undefined, 'a deploy holds writes at most once');
         this.#holds++;
         heldTerm = driver.core.term;
-        // Batches may have been in flight when the hold began. Follow the log until the copy has reached its end.
+        // Batches may have been in flight when the hold began. `follow` applies committed entries to the copy of the
+        // state, so repeat it until the copy has reached the end of the log.
         for (let reached = 0; reached !== driver.core.tail.index; reached = await follow())
           if (!this.#isInCharge) throw driver.notLeader();
       });
@@ -279,13 +289,14 @@ export class Deploys {
   }
 
   /**
-   * Appends the upgrade to `to`, after a last test on the newest state. That test asks the new code the operator's
-   * query `condition`, or else the code's own query for whether it fits the state. Without a query, there is no test.
+   * Appends the upgrade to the code `to`, after a last test on the newest state. The test runs one query with the new
+   * code: the operator's `condition` if there is one, and otherwise the code's own query that checks whether it can
+   * work with the state. If neither query exists, the test is skipped.
    */
   async #order(to: MachineCode, condition?: Uint8Array): Promise<void> {
     const { host } = this.#worker;
     const from = { file: host.code.file, hash: host.code.hash };
-    // A migration may throw on what was written since the dry run, and the order would then be a poison entry.
+    // A migration may throw on data that was written after the dry run. The upgrade would then be a poison entry.
     const query = condition ?? (isSameCode(from, to) ? undefined : await dryRunQueryOf(this.#thread, to));
     const check = async (holdWrites: HoldWrites): Promise<void> => {
       if (query !== undefined)
@@ -293,7 +304,7 @@ export class Deploys {
     };
     await this.#orderAfter(check, { from, to });
     if (isSameCode(host.code, to)) return;
-    const message = `another code upgrade came first; the code is ${host.code.file} now`;
+    const message = `another code upgrade was applied first; the cluster now runs ${host.code.file}`;
     throw new ScriptoriumError('CHANGE_REFUSED', message);
   }
 
@@ -303,12 +314,12 @@ export class Deploys {
       await work();
       this.#refusal = null;
     } catch (error) {
-      if (!this.#isInCharge) return; // the next leader tries
+      if (!this.#isInCharge) return; // The next leader will try again.
       const message = error instanceof Error ? error.message : String(error);
       if (message !== this.#refusal?.message)
         this.#worker.options.log.error(
           { error: message },
-          'the code that the workers were started with is not deployed',
+          'the code that the workers were started with was not deployed',
         );
       const pauseMillis = Math.min(MAX_RETRY_MILLIS, 2 * (this.#refusal?.pauseMillis ?? MIN_RETRY_MILLIS / 2));
       this.#refusal = { message, pauseMillis, at: systemClock.now() };

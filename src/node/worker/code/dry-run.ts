@@ -1,7 +1,7 @@
 /**
  * Tests new code before a code upgrade enters the log. An upgrade moves the state from the old code to the new code as
- * a snapshot, on all workers at once, so faulty code could take the whole cluster down. The tests here work only on
- * temporary copies of the state (`Shadow`), so a refusal changes nothing. deploys.ts calls them.
+ * a snapshot, on all workers at the same time, so faulty code could take the whole cluster down. The tests here run
+ * only on temporary copies of the state (`Shadow`), so a failed test changes nothing. deploys.ts calls these tests.
  */
 
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
@@ -20,9 +20,9 @@ import type { Shadow } from '../snapshots/shadow.ts';
 import type { Snapshots } from '../snapshots/snapshots.ts';
 import { RecentCommands } from './recent-commands.ts';
 
-/** New code is refused if its snapshot is this many times as large as the old code's. Such a snapshot may never end. */
+/** New code is refused if its snapshot is this many times as large as the old code's, because it may be endless. */
 const MAX_GROWTH = 10;
-/** This many blocks are allowed on top of that growth, so that a small state may grow by more. */
+/** Snapshot blocks that are allowed in addition to MAX_GROWTH, so that a small state may grow by a larger factor. */
 const SMALL_SNAPSHOT_BLOCKS = 1000;
 /** Limit for the new code's snapshot if the old code has no snapshot to compare with: 64 GiB. */
 const MAX_BLOCKS = 256 * 1024;
@@ -35,12 +35,13 @@ export async function verifyOldCode(snapshots: Snapshots, to: MachineCode): Prom
 }
 
 /**
- * Dry-runs the code `to`. Rejects unless that code restores a copy of the state, still requires `services`, restores
- * its own snapshot, and survives the most recent commands.
+ * Dry-runs the new code `to`. Rejects unless that code restores a copy of the state, still lists all `services` as
+ * required, restores its own snapshot, and applies the most recent commands without crashing.
  *
- * A runtime, such as that of typed machines, can tell a bug from a deliberate refusal. If the old and the new code
- * share a runtime, then recent calls that succeeded must not throw under the new code. Only in that case is `inspect`
- * called, with the copy before and after its upgrade.
+ * A runtime is the framework that a state machine is written for, such as that of typed machines. It can distinguish a
+ * bug from a deliberate refusal of a call. If the old and the new code have the same runtime, two more things happen:
+ * - Recent calls that succeeded under the old code must not throw under the new code.
+ * - `inspect` is called with the copy, once before and once after the copy's upgrade.
  */
 export async function tryCode(
   worker: RunningWorker,
@@ -73,12 +74,12 @@ export async function tryCode(
         return true;
       });
     });
-  // Clients may never send the empty query or the runtime's probes, so code that dies of them is not at fault. In that
-  // case, try again without the queries, and then without the probes too.
+  // Clients may never send the empty query or the runtime's probes, so code that crashes on them is not at fault. After
+  // such a crash, try again without the queries. After a second crash, leave out the probes too.
   const queries = [...worker.driver.live.recentQueries, EMPTY_QUERY];
   const isTried = (await attempt(queries, runtime).catch(blameOldCode(to))) || (await attempt([], runtime));
   if (!isTried) await attempt([], null);
-  // This last test depends only on the log, so only the leader runs it.
+  // This last test depends only on the log, which is the same on all workers, so only the leader runs it.
   if (runtime !== null && worker.driver.core.role === 'leader')
     await blameNewCode(to, async () => refuseFailure(await recent?.findFailure(snapshots, runtime, to)));
 }
@@ -110,24 +111,24 @@ async function commonRuntime({ library, code }: MachineHost, to: MachineCode): P
 }
 
 function refuseFailure(failure: string | null | undefined): void {
-  if (failure != null) throw failed(`a call that works with the running code fails: ${failure}`);
+  if (failure != null) throw failed(`a call that works with the running code fails with the new code: ${failure}`);
 }
 
 async function answerOf(host: MachineHost, query: Uint8Array): Promise<Uint8Array> {
   const [answer] = await host.read([query]);
   if (answer instanceof Uint8Array) return answer;
-  throw failed(answer?.message ?? 'a query has no answer');
+  throw failed(answer?.message ?? 'a query returned no answer');
 }
 
 /**
- * Holds new commands back, and calls `follow` until the copy has reached the end of the log. `follow` brings the copy
- * up to date, and resolves with the index that it has reached.
+ * Pauses new commands, and calls `follow` until the copy of the state has reached the end of the log. `follow` brings
+ * the copy up to date, and resolves with the index that the copy has reached.
  */
 export type HoldWrites = (follow: () => Promise<Index>) => Promise<void>;
 
 /**
- * Rejects unless `to` can take over the state after the last entry of the log, and then answers `query`. The copy
- * catches up once before `holdWrites` is called, so that writes are held as briefly as possible.
+ * Tests the code `to` on the state after the last entry of the log. Rejects unless the code can take over that state
+ * and answer `query`. The copy catches up once before `holdWrites` is called, which keeps the pause of writes short.
  */
 export function tryOnLastState(
   worker: RunningWorker,
@@ -157,7 +158,7 @@ async function followLive(worker: RunningWorker, copy: Shadow): Promise<StateHas
   return live;
 }
 
-/** Returns the query with which `code` checks that it fits a state; undefined if its runtime has no such query. */
+/** Returns the query that throws if `code` cannot work with the state; undefined if `code` has no runtime. */
 export async function dryRunQueryOf({ library }: MachineHost, code: MachineCode): Promise<Uint8Array | undefined> {
   return (await runtimeOf(await library.programOf(code)))?.dryRunQuery;
 }
@@ -178,7 +179,8 @@ async function checkFit(host: MachineHost, to: MachineCode): Promise<void> {
 /**
  * Replays the log since the last snapshot with the code `to` in place of `from`. Calls `use` if that gives the same
  * results and digest as the live state, and rejects otherwise. `use` gets a function `compare`, which replays the
- * entries that have followed since, rejects on a difference, and resolves with the last index that it has compared.
+ * entries that were committed in the meantime. `compare` rejects if it finds a difference, and otherwise resolves with
+ * the last index that it has compared.
  */
 export async function withReplay(
   worker: RunningWorker,
@@ -197,7 +199,7 @@ export async function withReplay(
   await snapshots
     .withReplayed({ from, to, index: Number.POSITIVE_INFINITY }, async (copy) => {
       await blameNewCode(to, async () => {
-        if (!copy.host.canSnapshot) throw failed('it has no `snapshot` and `restore`');
+        if (!copy.host.canSnapshot) throw failed('it must have the methods `snapshot` and `restore`');
         await restoreOwnSnapshot(copy, to, [], MAX_BLOCKS);
         checkRequires(copy, services);
         await compare(copy);
@@ -225,7 +227,7 @@ async function restoreOwnSnapshot(
   await countBlocks(copy.blocks(), maxBlocks);
   await host.replace(to, host.appliedIndex);
   const difference = differenceOf(taken, await host.stateHash()) ?? (await findOtherAnswer(host, answers));
-  if (difference !== null) throw failed(`restored from its own snapshot, it ${difference}`);
+  if (difference !== null) throw failed(`after restoring its own snapshot, it ${difference}`);
   return true;
 }
 
@@ -241,13 +243,13 @@ const blameOldCode =
   ({ file }: MachineCode) =>
   (cause: unknown): never => {
     if (!(isScriptoriumError(cause) && ['SNAPSHOT_REFUSED', 'STATE_MACHINE_FAILED'].includes(cause.code))) throw cause;
-    const remedy = `if ${file} answers alike and has a sound \`snapshot\`, deploy it with \`scriptorium upgrade-code --replay\``;
+    const remedy = `if ${file} gives the same results and has a correct \`snapshot\`, deploy it with \`scriptorium upgrade-code --replay\``;
     const message = `the running code cannot pass on its state (${cause.message}); ${remedy}`;
     throw new ScriptoriumError('SNAPSHOT_REFUSED', message, { outcome: 'not-executed', cause });
   };
 
 function refused({ file }: MachineCode, cause: Error): ScriptoriumError {
-  // Leave out that a thread died. It was only the thread of the copy, and the words would alarm an operator.
+  // Remove "the state machine thread died" from the message. Only the copy's thread died, so it would be a false alarm.
   const why = cause.message.replace(/^the state machine thread died in codeUpgrade: (?=the new code)/, '');
   const message = `${file} has failed on a copy of the state: ${why}; nothing has changed`;
   return new ScriptoriumError('CHANGE_REFUSED', message, { outcome: 'not-executed', cause });
@@ -256,7 +258,7 @@ function refused({ file }: MachineCode, cause: Error): ScriptoriumError {
 async function countBlocks(blocks: AsyncIterable<Uint8Array>, limit: number): Promise<number> {
   let count = 0;
   for await (const _ of blocks)
-    if (++count > limit) throw failed(`its snapshot has more than ${limit} blocks, and may never end`);
+    if (++count > limit) throw failed(`its snapshot has more than ${limit} blocks, and may be endless`);
   return count;
 }
 

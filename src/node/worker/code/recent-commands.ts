@@ -1,7 +1,7 @@
 /**
- * Uses the most recent commands of the log to test new code. Running them again on the newest state would test little:
- * a command that booked a seat is now refused early, because the seat is taken. So this file rebuilds the state from
- * before those commands, and lets the new code apply them to that state.
+ * Uses the most recent commands of the log to test new code before a deploy. Running them again on the newest state
+ * would test little: a command that booked a seat would be refused early, because the seat is now taken. So this file
+ * rebuilds the state from before those commands, and lets the new code apply them to that state.
  */
 
 import { isScriptoriumError } from '../../../base/errors.ts';
@@ -54,7 +54,8 @@ export class RecentCommands {
   }
 
   /**
-   * Returns the error of a recent call that succeeded with the running code but throws with `to`; null if none does.
+   * Looks for a recent call that succeeded with the running code, but throws with the new code `to`. Returns that
+   * call's error, or null if there is no such call.
    */
   async findFailure(snapshots: Snapshots, runtime: MachineRuntime, to: MachineCode): Promise<string | null> {
     const deploy = this.#batches.findLastIndex(
@@ -80,7 +81,7 @@ export class RecentCommands {
 
   /**
    * Brings `copy` to the state just before `batches`, and upgrades it to `code` if that is given. Returns false if the
-   * state cannot be rebuilt or `code` rejects it. That is no fault: new code only has to accept the newest state.
+   * state cannot be rebuilt or `code` rejects it. Neither fails the deploy: new code need only accept the newest state.
    */
   async #prepare(
     copy: Shadow,
@@ -120,14 +121,17 @@ export class RecentCommands {
 
 /**
  * Returns the failure of the first call whose outcome differs under the new code; null if that call did not fail. Later
- * calls say nothing: after a different answer, the clients would have sent different calls.
+ * calls are ignored, because clients that had got a different answer might have sent different calls.
  */
 function firstNewFailure(old: readonly DryRunOutcome[], found: readonly DryRunOutcome[]): string | null {
   const position = old.findIndex(({ checksum }, at) => checksum !== found[at]?.checksum);
   return found[position]?.failure ?? null;
 }
 
-/** Reads the newest MAX_BYTES of the entries `from` to `until`. Returns null if the scribes no longer have them all. */
+/**
+ * Reads the entries `from` to `until`, and returns the newest batches that fit in MAX_BYTES. Returns null if the
+ * scribes no longer have all of these entries.
+ */
 async function lastBatches(
   { options, members, signal }: RunningWorker,
   from: Index,

@@ -1,6 +1,7 @@
 /**
  * Summarises what one worker knows of the cluster: the reachable scribes, the leader, and why calls cannot be served.
- * The status, the readiness check and errors for clients use this view. A leader that has long been silent is left out.
+ * The status, the readiness check and the errors for clients all use this view. A leader that has been silent for a
+ * long time counts as no leader.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -61,7 +62,8 @@ export function clusterViewOf(core: WorkerCore, now: number): ClusterView {
 }
 
 const whatIsMissing = ({ index, term, knownBy }: MissingEntry): string =>
-  `${knownBy} knows that entry ${index} of term ${term} is committed, and the scribes that elected this leader lack it`;
+  `${knownBy} knows that entry ${index} of term ${term} is committed, ` +
+  'but the scribes that elected this leader do not have that entry';
 
 /** Returns the error for a cluster that cannot serve: it has lost committed entries (R31), its quorum or its leader. */
 export function whyNobodyServes(core: WorkerCore): ScriptoriumError {
@@ -71,15 +73,18 @@ export function whyNobodyServes(core: WorkerCore): ScriptoriumError {
     return new ScriptoriumError('HALTED', `no scribe that answers can read entry ${halted}; nothing is skipped`);
   const isReached = (uuid: StorageUuid): boolean => core.linked(scribeKey(uuid));
   if (isVoteQuorum(configuration.configuration, isReached))
-    return new ScriptoriumError('NO_LEADER', 'no worker is known to lead at the moment');
+    return new ScriptoriumError('NO_LEADER', 'no leader is known at the moment');
   const voters = votersOf(configuration.configuration);
   const missing = voters.filter(({ storageUuid }) => !isReached(storageUuid));
   const names = missing.map(({ scribeId, address }) => `${scribeId} at ${address}`).join(', ');
-  const counted = `only ${voters.length - missing.length} of ${voters.length} scribes are reached`;
-  return new ScriptoriumError('NO_QUORUM', `no quorum: ${counted}, not ${names}; start them on their directories`);
+  const counted = `only ${voters.length - missing.length} of ${voters.length} scribes can be reached`;
+  return new ScriptoriumError('NO_QUORUM', `no quorum: ${counted}; restart ${names} on their existing directories`);
 }
 
-/** Returns the error for an uncommitted proposal when the log halts. An operator's recovery may still commit it. */
+/**
+ * Returns the error for a proposal that is still uncommitted when the worker halts. The outcome is unknown, because the
+ * proposal may still be committed after an operator has recovered the cluster.
+ */
 export const stillUnknown = (): ScriptoriumError => {
   const message = 'acknowledged entries are missing, so nothing more is committed; this command may still take effect';
   return new ScriptoriumError('HALTED', message, { outcome: 'unknown' });

@@ -1,6 +1,7 @@
 /**
- * Reacts when a worker's state machine reports that its memory is full. Later commands may have deleted data, so this
- * file collects garbage and measures again. While the memory stays full, it transfers leadership to a worker with room.
+ * Reacts when a worker's state machine reports that its memory is full. Commands may have deleted data since that
+ * report, so the watch forces a garbage collection and measures again. If the memory is still full and this worker is
+ * the leader, the watch transfers leadership to a worker with enough free memory.
  */
 
 import type { Alarms } from '../../../base/alarms/alarms.ts';
@@ -15,11 +16,11 @@ import { isFull, memoryFull } from '../../../net/status/memory-full.ts';
 import type { MachineHost } from '../../machine/host.ts';
 
 const POLL_MILLIS = 1000;
-/** A measurement blocks the state machine. The next one waits this many times as long as the last one took. */
+/** A measurement blocks the state machine, so measurements are this many times their own duration apart. */
 const PAUSES_BETWEEN = 10;
-/** The same factor if no entry was applied since. Memory then seldom comes free, so measuring is less worthwhile. */
+/** Replaces PAUSES_BETWEEN if no entry was applied since the last measurement, because memory is rarely freed then. */
 const IDLE_PAUSES_BETWEEN = 100;
-/** Another worker has room if its state used less than this share of its memory when it was last measured. */
+/** Another worker may take over if its state used less than this fraction of its memory at the last measurement. */
 const HEADROOM = 1 / 2;
 
 export interface MemoryWatchOptions {

@@ -57,7 +57,8 @@ export class WorkerMetrics {
   }
 
   /**
-   * Records a batch that was queued at `queuedSince`, encoded from `encodedAt` to `now`, and then sent. Times in ms.
+   * Records a batch that was queued at `queuedSince`, encoded from `encodedAt` to `now`, and then sent. All times are
+   * in milliseconds.
    */
   sent(batch: Batch, queuedSince: number, encodedAt: number, now: number): void {
     this.stages.record('queue', (encodedAt - queuedSince) * 1000);
@@ -99,7 +100,8 @@ export class WorkerMetrics {
 }
 
 /**
- * Number of batches whose send time is kept. For a scribe that lags further, the oldest of them gives a lower bound.
+ * Number of batches whose send time is kept. If a scribe lags further behind, its delay is measured from the oldest
+ * kept batch, and is therefore underestimated.
  */
 const KEPT_BATCHES = 256;
 /** Number of sampling intervals whose median delay is kept. */
@@ -133,8 +135,8 @@ export class ScribeDelays {
     const oldest = Math.max(0, this.#count - KEPT_BATCHES);
     let at = this.#count - 1;
     while (at > oldest && this.#lasts[at % KEPT_BATCHES]! > durable) at -= 1;
-    // Only batches of proposals are timed. If the reply covers no new timed batch, an older one would give a false
-    // delay.
+    // Only batches of proposals have a send time. If the reply acknowledges no such batch for the first time, record
+    // nothing: measuring from a batch that was acknowledged earlier would overstate the delay.
     if (at < 0 || this.#lasts[at % KEPT_BATCHES]! < firstNew) return;
     scribe.delays.record((now - this.#times[at % KEPT_BATCHES]!) * 1000);
   }

@@ -9,11 +9,9 @@ import type { Logger } from '../../../base/log.ts';
 import type { ClusterView } from './cluster-view.ts';
 
 const POLL_MILLIS = 500;
-/** A worker is not ready if a log entry stays uncommitted or unapplied for this many checks, one every half second. */
+/** A worker is not ready if a log entry stays uncommitted or unapplied for this many polls. */
 const POLLS_ALLOWED = 4;
-/**
- * During this many first checks, a missing scribe or leader is not logged as an outage: the cluster may be starting.
- */
+/** For this many polls after startup, a missing scribe or leader is not logged, because it may still be starting. */
 const STARTING_POLLS = 60;
 const WHILE_STARTING: readonly unknown[] = ['UNREACHABLE', 'NO_QUORUM', 'NO_LEADER'];
 
@@ -45,7 +43,7 @@ export class Readiness {
     this.#cancel();
   }
 
-  /** The commit index of up to two seconds ago, which healthy servers should have reached; null if it is not known. */
+  /** The commit index as it was up to two seconds ago, which healthy servers have reached by now. Null if unknown. */
   get settledIndex(): number | null {
     return this.#seen[0]?.commit ?? null;
   }
@@ -61,7 +59,7 @@ export class Readiness {
     if (applied < before.commit) return behind(applied, commit);
     const isStuck = before.tail > commit && before.commit === commit && tail > commit;
     return isStuck
-      ? `nothing is committed after entry ${commit}: too few scribes store new entries; check their disks`
+      ? `nothing is committed after entry ${commit}: too few scribes are storing new entries; check their disks`
       : null;
   }
 
@@ -86,7 +84,7 @@ class OutageLog {
   readonly #quorum = new Debounce(true);
   /** Error code of the last reported problem, or null. Does not cover a lost quorum, which is reported separately. */
   readonly #unavailableReason = new Debounce<string | null>(null);
-  /** The last reported leader. A restarted worker counts as a new leader, so its incarnation is stored. */
+  /** The incarnation of the last reported leader. A restarted worker therefore counts as a new leader. */
   readonly #leader = new Debounce<string | null>(null);
   #leaderBefore: string | null = null;
   #polls = 0;
@@ -139,6 +137,9 @@ class OutageLog {
     if (!leads) this.#log.info(fields, 'follows a leader');
     else if (before === null) this.#log.info(fields, 'leads: there was no leader');
     else
-      this.#log.info(fields, tookOver ? 'leads: the leader before handed over' : 'leads: the leader before was lost');
+      this.#log.info(
+        fields,
+        tookOver ? 'leads: the previous leader handed over' : 'leads: the previous leader was lost',
+      );
   }
 }

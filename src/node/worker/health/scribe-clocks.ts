@@ -1,7 +1,7 @@
 /**
  * Keeps the timestamps of log entries close to the real time, even if this worker's clock is wrong. The scribes report
- * their clocks, and this file derives bounds from them for the `LoggedClock`, which stamps the entries. On the leader,
- * it raises an alarm if the log's time is far from those clocks.
+ * their clocks. From those reports, this file derives the earliest and the latest possible time, and passes these
+ * bounds to the `LoggedClock`, which stamps the entries. The leader raises an alarm if the log's time is far off.
  */
 
 import type { Alarms } from '../../../base/alarms/alarms.ts';
@@ -28,7 +28,7 @@ export class ScribeClocks implements DriverObserver {
     this.#alarms = alarms;
   }
 
-  /** Starts setting the bounds. That needs the driver, because only the driver knows which scribes vote. */
+  /** Starts updating the bounds. Only the clocks of voting scribes count, and the driver knows which scribes vote. */
   follow(driver: WorkerDriver): void {
     if (this.#logged.isOverridden) return;
     this.#core = driver.core;
@@ -42,7 +42,7 @@ export class ScribeClocks implements DriverObserver {
     this.#decide();
   }
 
-  /** Forgets a scribe's clock when its link ends, because the clock may be set before the scribe returns. */
+  /** Forgets a scribe's clock when its link closes, because the clock may be changed before the scribe reconnects. */
   linkDown(from: PeerKey): void {
     this.#offsets.delete(from);
   }
@@ -73,5 +73,5 @@ export class ScribeClocks implements DriverObserver {
 
 const describe = (aheadMillis: number): string =>
   aheadMillis > 0
-    ? `the log's time is ${formatSpan(aheadMillis)} ahead of the clocks`
-    : `the log's time may be ${formatSpan(-aheadMillis)} behind: too few clocks agree to decide that`;
+    ? `the log's time is ${formatSpan(aheadMillis)} ahead of the scribes' clocks`
+    : `the log's time may be ${formatSpan(-aheadMillis)} behind, but too few of the scribes' clocks agree to be sure`;

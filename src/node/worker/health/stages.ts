@@ -1,7 +1,11 @@
 /**
- * Measures how long a leader's batches of writes spend in each stage: waiting in the `queue`, being encoded (`encode`),
- * waiting for a `quorum` of scribes (which includes their `fsync`), being applied (`apply`), and the `reply` to
- * callers.
+ * Measures how long the leader's batches of writes spend in each stage:
+ *
+ * - `queue`: waiting to be put into a batch.
+ * - `encode`: being encoded.
+ * - `quorum`: waiting until a quorum of scribes has stored the batch. This includes the stage `fsync` on the scribes.
+ * - `apply`: being applied by the state machine.
+ * - `reply`: being answered.
  */
 import { Durations } from '../../../base/durations.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';

@@ -42,7 +42,8 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
     ...services,
     alarms: allAlarms(options),
     memory: current?.host.memory ?? null,
-    // Report no digests until the log names the code. Until then, workers may run different code with different states.
+    // Report no digests until the log records which state machine it is for. Until then, workers may run different
+    // code, so their states need not match.
     digests: current?.host.isNamed === true ? current.host.digests : [],
     sessions: current?.host.sessions ?? 0,
     snapshots: current?.jobs?.snapshots.status ?? { lastError: null, failures: 0, logBytes: null },

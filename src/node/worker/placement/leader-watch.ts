@@ -1,6 +1,6 @@
 /**
  * Moves the leadership into the preferred zone (the option `leaderZone`). Runs on workers outside that zone. While such
- * a worker leads, it polls the other workers, and `LeaderZone` in the core decides when to transfer and to whom.
+ * a worker leads, it polls the other workers. `LeaderZone` in the core decides when to transfer, and to which worker.
  */
 
 import { periodicJob } from '../../../base/alarms/periodic-job.ts';

@@ -1,7 +1,7 @@
 /**
- * Replaces a dead scribe with a spare. While this worker leads, it polls the scribes and spares, lets `Replacement` in
- * the core decide, and requests the resulting membership change. On every worker, it also remembers the zone of each
- * scribe, because a dead scribe can no longer be asked for its zone.
+ * Replaces a dead scribe with a spare. While this worker leads, `ScribeWatch` polls the scribes and spares, lets
+ * `Replacement` in the core decide, and requests the resulting membership change. Whether or not the worker leads, it
+ * also remembers the zone of each scribe, because a dead scribe can no longer be asked for its zone.
  */
 
 import { periodicJob } from '../../../base/alarms/periodic-job.ts';
@@ -20,7 +20,8 @@ import type { RunningWorker } from '../running-worker.ts';
 
 const POLL_MILLIS = 1000;
 /**
- * A worker that only tracks zones asks the scribes once in this many polls, because zones change only with a restart.
+ * A worker that does not decide on replacements only tracks zones. A scribe's zone changes only with a restart, so such
+ * a worker asks the scribes only once in this many polls.
  */
 const POLLS_FOR_ZONES = 10;
 
@@ -146,15 +147,15 @@ export class ScribeWatch {
     };
   }
 
-  /** Requests the change without waiting for it. Polling must continue, to notice a spare that fails meanwhile. */
+  /** Requests the change without waiting for it. Polling must continue, to notice if the spare fails while it joins. */
   #request(change: MembershipChange, what: string): void {
     const { members, options } = this.#worker;
     options.log.warn({ change }, what);
     options.metrics.history.note('fault', { detail: what });
     this.#last = { what, at: systemClock.now() };
     members.change(change).then(
-      () => options.log.info({ change }, 'the members have changed'),
-      (error: Error) => options.log.warn({ change, error: error.message }, 'this leader has not completed the change'),
+      () => options.log.info({ change }, 'the membership change is complete'),
+      (error: Error) => options.log.warn({ change, error: error.message }, 'this leader could not complete the change'),
     );
   }
 }

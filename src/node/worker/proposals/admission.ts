@@ -11,21 +11,28 @@ import type { Outcomes, Proposal } from './proposals.ts';
 const MAX_HELD_BYTES = 16 * 1024 * 1024;
 /** Memory that each held proposal needs beyond its bytes, for its copy, timer and closures. Measured on Node.js 20. */
 const OVERHEAD_BYTES = 1500;
-/** Longest hold. A client may set any deadline, and its proposal stays in memory even after its link has closed. */
+/**
+ * The longest time that a proposal is held. A client may set any deadline, and its proposal stays in memory even after
+ * its link has closed.
+ */
 const MAX_HOLD_MILLIS = 60_000;
 /**
- * A proposal is held for this multiple of `timeoutMillis`: 80% of its caller's time, so the refusal arrives in time.
+ * A proposal is held for this multiple of its `timeoutMillis`, which is half of the time until its caller's deadline.
+ * The hold thus ends after 80% of that time, so the refusal reaches the caller before the deadline.
  */
 const TIMEOUT_FACTOR = 1.6;
 
 export interface AdmissionParts {
   readonly clock: Clock;
   readonly outcomes: Outcomes;
-  /** Returns why a proposal of this size must wait; null if it may pass. `outOfLineBytes` is 0 without such a value. */
+  /**
+   * Returns why a proposal of this size must wait, or null if it may pass. `outOfLineBytes` is 0 if the proposal has no
+   * out-of-line value.
+   */
   admit(bytes: number, outOfLineBytes: number): string | null;
   /**
-   * Whether the disks lack room for this out-of-line value. It is then refused, since holding it would block all
-   * others.
+   * Whether the disks have no room for an out-of-line value of this size. Such a proposal is refused, because holding
+   * it would block all proposals behind it.
    */
   isFullFor(outOfLineBytes: number): boolean;
   propose(proposal: Proposal): void;
@@ -66,7 +73,8 @@ export class Admission {
   }
 
   /**
-   * Calls `resume` later. A service may ask for this from within `admit` or a driver's step, where resuming is unsafe.
+   * Schedules a call of `resume`. A service may request a resume from within `admit` or during a step of the driver,
+   * where resuming immediately is unsafe.
    */
   resumeSoon(): void {
     if (this.#held.size === 0 || this.#isResumeDue) return;
@@ -84,7 +92,7 @@ export class Admission {
       if (!isAdmitted && !this.#cannotFit(held.copy)) break;
       this.#remove(held);
       if (!isAdmitted) this.#refuse(held.original);
-      else if (held.original.isWithdrawn === true) this.#refuse(held.original, 'its caller gave up');
+      else if (held.original.isWithdrawn === true) this.#refuse(held.original, 'the caller withdrew the proposal');
       else this.#parts.propose(held.copy);
     }
   }

@@ -12,10 +12,11 @@ export interface BatchLimits {
    */
   readonly maxBatchBytes?: number | undefined;
   /**
-   * Maximum number of batches that a leader has sent and that are not yet committed: 1 to 64. With 8 or more in flight,
-   * a further batch is sent only if it has reached `maxBatchBytes`, or 128 KiB by default. This keeps a slow disk busy
-   * without sending a fast disk needlessly small batches. If the load has grown batches to 1 MiB, a batch that is not
-   * full waits until no other is in flight.
+   * Maximum number of batches that a leader has sent and that are not yet committed: 1 to 64.
+   *
+   * Once 8 batches are in flight, the leader sends a further batch only if it has reached `maxBatchBytes` (128 KiB if
+   * that option is not set). This keeps a slow disk busy, without sending needlessly small batches to a fast disk.
+   * If the load is so heavy that the batch size has grown to 1 MiB, a smaller batch waits until no batch is in flight.
    * @defaultValue 32 batches
    */
   readonly maxBatchesInFlight?: number | undefined;
@@ -25,7 +26,10 @@ export const BATCH_BYTES = { min: 4 * 1024, max: 1024 * 1024, default: 128 * 102
 export const BATCHES_IN_FLIGHT = { min: 1, max: 64, default: 32 };
 const MAX_QUEUED_BYTES = 64 * 1024 * 1024;
 
-/** How many batches are worked on at once: one each by leader, scribes and state machine, given enough processors. */
+/**
+ * Returns how many batches can be processed in parallel. With enough processors there are three: one on the leader, one
+ * on the scribes and one in the state machine.
+ */
 const stagesOn = (processors: number): number => (processors >= 3 ? 3 : 2);
 
 /** Fills in the defaults of the given limits. Throws BAD_OPTION if a limit is out of bounds. */
@@ -44,5 +48,5 @@ function checked(name: string, given: number | undefined, bounds: typeof BATCH_B
   const { min, max } = bounds;
   const value = given ?? bounds.default;
   if (Number.isInteger(value) && value >= min && value <= max) return value;
-  throw new ScriptoriumError('BAD_OPTION', `${name} is a whole number from ${min} to ${max}; it was given as ${value}`);
+  throw new ScriptoriumError('BAD_OPTION', `${name} must be a whole number from ${min} to ${max}, but is ${value}`);
 }

@@ -1,23 +1,26 @@
 /**
  * Pools the buffers of a leader's batches, to save an allocation for each batch. A buffer may be reused only when all
  * three of its readers are done: the state machine has applied the batch, the core has dropped it from its window of
- * recent log entries, and every link has passed it to the operating system. In any doubt, the buffer is left to the
- * garbage collector instead.
+ * recent log entries, and every link has passed it to the operating system. If any of these is uncertain, the buffer is
+ * left to the garbage collector instead.
  */
 import { BufferPool } from '../../../base/buffer-pool.ts';
 import { assert } from '../../../core/assert.ts';
 import type { Index } from '../../../core/types.ts';
 
-/** Limit of the pool. It equals the core's window of the log, which fills and empties whenever a follower stalls. */
+/**
+ * The most memory that the pool keeps unused. It equals the size of the core's window, because the window fills while a
+ * follower stalls, and then releases all its buffers together.
+ */
 const MAX_IDLE_BYTES = 32 * 1024 * 1024;
-/** Limit for buffers that await reuse. It covers a full window, because a buffer may be twice as large as its batch. */
+/** The most memory in `#waiting`. It is twice the window, because a buffer may be twice as large as its batch. */
 const MAX_WAITING_BYTES = 2 * MAX_IDLE_BYTES;
 /** Smaller buffers are not pooled. */
 const MIN_WAITING_BYTES = 4096;
 
 /** The buffer of one batch. */
 export interface BatchBuffer {
-  /** Returns a new buffer for the batch. The previous buffer stays readable only until the next allocation. */
+  /** Returns a new buffer for the batch. Copy from its old buffer immediately: the next allocation may reuse it. */
   allocate(bytes: number): Buffer;
   /** Records that the batch, whose last index is `last`, is applied. */
   applied(last: Index): void;
@@ -27,12 +30,13 @@ export class BatchMemory {
   readonly #pool = new BufferPool(MAX_IDLE_BYTES);
   readonly #isAllSent: () => boolean;
   /**
-   * Buffers of applied batches that await reuse, oldest first. `linkEnded` replaces the array to disown all buffers.
+   * Buffers of applied batches that the core or a link may still read, oldest first. `linkEnded` replaces this array.
+   * Each batch remembers the array from its creation, so buffers from before that call are never pooled.
    */
   #waiting: { readonly last: Index; readonly buffer: Buffer }[] = [];
   #waitingBytes = 0;
 
-  /** `isAllSent`: true if no open link still reads the memory of a frame. */
+  /** `isAllSent` must return true only if every open link has passed all its frames to the operating system. */
   constructor(isAllSent: () => boolean) {
     this.#isAllSent = isAllSent;
   }
@@ -67,7 +71,7 @@ export class BatchMemory {
     while (waiting.length > 0 && waiting[0]!.last <= base) this.#pool.give(this.#takeOldest());
   }
 
-  /** Gives up the buffers of all existing batches. A link that has ended or was replaced may still be sending them. */
+  /** Excludes the buffers of all existing batches from reuse: a closed or replaced link may still be sending them. */
   linkEnded(): void {
     this.#waiting = [];
     this.#waitingBytes = 0;

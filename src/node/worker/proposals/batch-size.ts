@@ -1,19 +1,24 @@
 /**
- * Chooses how large a leader's next batches may become. Under a heavy load, larger batches cost less for each command.
+ * Chooses the size limit for a leader's next batches. The limit grows with the load, because larger batches cost less
+ * per command.
  */
 import { MAX_BATCH_RESULTS_BYTES } from '../../../core/limits.ts';
 
 /**
- * A batch grows only while its expected results stay below this size. The margin matters: excess results are dropped.
+ * A batch grows only while its expected results stay below this size. The real results may be larger than expected, and
+ * those beyond MAX_BATCH_RESULTS_BYTES are replaced by errors, so this leaves a wide margin.
  */
 const RESULTS_BYTES = MAX_BATCH_RESULTS_BYTES / 4;
 
 export interface BatchSizes {
-  /** Size in bytes up to which a batch may always grow. A batch of this size is worth its own write to the disk. */
+  /** Size in bytes up to which a batch may grow at any load. A batch this large justifies a disk write of its own. */
   readonly baseBatchBytes: number;
   /** Size in bytes up to which a batch may grow under a heavy load. A larger proposal gets a batch of its own. */
   readonly maxBatchBytes: number;
-  /** Number of batches that can be worked on at the same time. The load is split into at least this many batches. */
+  /**
+   * The number of batches that the leader, the scribes and the state machine can process concurrently. A batch grows
+   * only to the load divided by this number, so that every stage has work.
+   */
   readonly stages: number;
 }
 

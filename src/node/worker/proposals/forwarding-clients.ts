@@ -1,6 +1,7 @@
 /**
- * Connections over which a worker forwards its own program's proposals to the leader. A connection to a former leader
- * stays open until its calls are answered, because retrying a call at the new leader might execute its command twice.
+ * The connections over which a worker that does not lead forwards proposals from its own process to the leader. When
+ * the leader changes, the connection to the former leader stays open until its calls are answered. Retrying those calls
+ * at the new leader instead might execute their commands twice.
  */
 
 import type { Access } from '../../../net/security.ts';

@@ -18,7 +18,7 @@ export class LeaderRelay {
     this.#access = access;
   }
 
-  /** Returns the open connection to `address`. Otherwise starts to dial and returns null, so that no request waits. */
+  /** Returns the open connection to `address`. If there is none, dials in the background and returns null. */
   to(address: string): Connection | null {
     if (this.#connection?.address === address && this.#connection.isOpen) return this.#connection;
     if (!this.#closed && this.#dialling?.address !== address) void this.#dial(address);
@@ -30,9 +30,7 @@ export class LeaderRelay {
     this.#leave();
   }
 
-  /**
-   * Gives up the current connection. It closes only when idle, because a former leader may still answer its requests.
-   */
+  /** Stops using the current connection. It closes once idle, since a former leader may still answer open requests. */
   #leave(): void {
     this.#dialling?.controller.abort();
     this.#dialling = null;
@@ -54,7 +52,7 @@ export class LeaderRelay {
 
   async #open(address: string, signal: AbortSignal): Promise<Connection> {
     const { security } = this.#access;
-    const transport = await selectTransport('ws', security); // only ws can dial
+    const transport = await selectTransport('ws', security); // `ws` is the only transport that can open connections
     signal.throwIfAborted();
     const identity = { role: 'client', id: 'relay', key: callerKey(security), address: null } as const;
     return await Connection.open({ ...this.#access, transport, address, identity }, signal);

@@ -1,7 +1,7 @@
 /**
- * Assigns each out-of-line value its place in a data blob, on the leader. Values are laid one after another into the
- * open data blob, until it is large or old enough, or the leadership ends. All values of one batch of commands go into
- * the same data blob. So a command never refers to a data blob that an earlier log entry has closed.
+ * Assigns each out-of-line value its place in a data blob, on the leader. Values are placed one after another in the
+ * open data blob. That blob is closed when it is large or old enough, or when the worker stops leading. It is never
+ * closed within a batch of commands, so a command never refers to a data blob that an earlier log entry has closed.
  */
 import { assert } from '../../../core/assert.ts';
 import type { DataBlobRange, Index } from '../../../core/types.ts';
@@ -9,7 +9,7 @@ import { MAX_DATA_BLOB_BYTES } from '../../../wire/data-blob.ts';
 
 /** Limits at which a data blob of out-of-line values is closed. An open data blob is neither deleted nor archived. */
 export interface DataBlobLimits {
-  /** Close the data blob when it has this many bytes. Values above 32 MiB count as 32 MiB. */
+  /** Close the data blob when it has this many bytes. A limit above 32 MiB is treated as 32 MiB. */
   readonly dataBlobBytes: number;
   /** Close the data blob this many milliseconds after its first out-of-line value. */
   readonly dataBlobMillis: number;

@@ -1,7 +1,7 @@
 /**
  * Collects and checks the pieces in which a client sends an out-of-line value; there is one receiver for each link. The
- * memory for unfinished values is bounded across all links. At the bound, one unfinished value is dropped, and its
- * proposal fails with OVERLOADED. A value that consists of a single piece is not copied.
+ * number of pieces in memory is limited across all links. If the limit is exceeded, one unfinished value is dropped,
+ * and its proposal fails with OVERLOADED. A value that consists of a single piece is not copied.
  */
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -14,7 +14,8 @@ import { badFrame } from '../../../wire/byte-reader.ts';
 /** Maximum number of pieces of unfinished values, over all links of this thread. */
 const MAX_HELD_PIECES = 128;
 /**
- * At that maximum, the oldest unfinished value is dropped if it is older than this. Otherwise the newest is dropped.
+ * When MAX_HELD_PIECES is exceeded, the oldest unfinished value is dropped if its first piece arrived more than this
+ * long ago. Otherwise the newest unfinished value is dropped.
  */
 const SLOW_MILLIS = 5000;
 
@@ -27,10 +28,10 @@ export class OutOfLineReceiver {
   #pieces: Uint8Array[] = [];
   #count = 0;
 
-  /** Takes a piece that is not the last. Throws BAD_FRAME. */
+  /** Adds a piece other than the last. Throws BAD_FRAME if the piece is damaged or the value is too large. */
   add(piece: Uint8Array): void {
     if (++this.#count * OUT_OF_LINE_PIECE_BYTES >= MAX_OUT_OF_LINE_BYTES)
-      throw badFrame('an out-of-line value beyond its limit');
+      throw badFrame('an out-of-line value exceeds the size limit');
     check(piece, OUT_OF_LINE_PIECE_BYTES);
     const now = systemClock.now();
     if (this.#count === 1) receiving.set(this, now);
@@ -41,7 +42,10 @@ export class OutOfLineReceiver {
     (now - since > SLOW_MILLIS ? oldest : [...receiving.keys()].at(-1)!).release();
   }
 
-  /** Takes the last piece. Returns the whole value, or an OVERLOADED error if it was dropped. Throws BAD_FRAME. */
+  /**
+   * Adds the last piece. Returns the whole value, or an OVERLOADED error if the value was dropped. Throws BAD_FRAME if
+   * the piece is damaged or does not match `length`.
+   */
   finish(length: number, last: Uint8Array): OutOfLineValue | ScriptoriumError {
     const pieces = [...this.#pieces, last];
     const count = this.#count;
@@ -50,7 +54,7 @@ export class OutOfLineReceiver {
     check(last, length - count * OUT_OF_LINE_PIECE_BYTES);
     return pieces.length > count
       ? { length, pieces }
-      : new ScriptoriumError('OVERLOADED', 'too many large out-of-line values arrive at once; retry');
+      : new ScriptoriumError('OVERLOADED', 'too many large out-of-line values are arriving concurrently; retry later');
   }
 
   release(): void {

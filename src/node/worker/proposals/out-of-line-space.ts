@@ -1,6 +1,6 @@
 /**
- * Keeps out-of-line values from filling the scribes' disks. A snapshot does not free the space of these values. On full
- * disks, the log could not even take the command that deletes some of them. So the leader uses credit-based flow
+ * Keeps out-of-line values from filling the scribes' disks. A snapshot does not free the space of these values. And
+ * once the disks are full, even a command that deletes values cannot be logged. So the leader uses credit-based flow
  * control: it asks each scribe for its free space, and admits only as many bytes as a quorum has room for.
  */
 import { systemClock } from '../../../base/clock.ts';
@@ -9,7 +9,7 @@ import { ask } from '../../../net/rpc/peers.ts';
 
 /** While values arrive, a scribe is asked again after this time, or sooner if half of its credit is used. */
 const ASK_MILLIS = 250;
-/** Most disk space that a value takes beyond its length, because the value and the journal's blocks are padded. */
+/** The most disk space that a value needs in addition to its length, due to padding of the value and of blocks. */
 const OVERHEAD_BYTES = 12 * 1024;
 
 /** How many bytes one scribe has room for. */
@@ -31,7 +31,7 @@ export interface OutOfLineSpaceParts {
   pendingBytes(): number;
   /** Called when there may be room now for a value that `admit` has refused. */
   changed(): void;
-  /** Called when a scribe has too little room. A snapshot may free some, by letting the scribe drop its log. */
+  /** Called when a scribe has too little room. A snapshot may free space, by letting the scribe drop log entries. */
   short(): void;
 }
 
@@ -58,11 +58,12 @@ export class OutOfLineSpace {
       this.#cancelRetry = null;
       this.#parts.changed();
     });
-    return `too few scribes have said that they have room for ${length} more bytes (delete data, or enlarge their disks)`;
+    return `too few scribes have reported room for ${length} more bytes (delete data, or enlarge their disks)`;
   }
 
   /**
-   * Whether the scribes have reported too little room for this value. If not, a refused value only awaits new credit.
+   * Whether the scribes have reported too little room for a value of this length. If `admit` has refused the value and
+   * this returns false, the disks are not known to be full: the value is only waiting for new credit.
    */
   isFullFor(length: number): boolean {
     const { scribes, quorum } = this.#parts.voters();

@@ -1,4 +1,7 @@
-/** A proposal that a program makes by calling its own worker. The same object is proposed again after a refusal. */
+/**
+ * A proposal from a program that calls a worker in its own process, rather than over a link. If the proposal is refused
+ * and retried, the same object is used again.
+ */
 
 import type { OutOfLineValue } from '../../../wire/batch/bulk.ts';
 import type { EntryWriter } from '../../../wire/batch/entries.ts';
@@ -12,7 +15,7 @@ export class OwnProposal implements Proposal {
   readonly commands: EncodedCommands;
   readonly #settled: (proposal: OwnProposal, settlement: Settlement) => void;
 
-  /** `settled` receives the result. It is shared by all proposals of a worker, to save a closure for each. */
+  /** `settled` receives the result. All proposals of a worker share this function, to avoid a closure per proposal. */
   constructor(
     call: Call<Proposed>,
     commands: EncodedCommands,

@@ -1,12 +1,14 @@
 /**
- * Forms a leader's proposals into batches, and tracks each proposal until it has its result. The driver (../driver.ts)
- * makes all calls. A batch goes through these stages:
+ * Forms a leader's proposals into batches, and tracks each proposal until it has its result. Only the driver
+ * (../driver.ts) uses this class. A batch goes through these stages:
  * 1. Forming: it collects proposals, and has no log index yet.
  * 2. Uncommitted: it was sealed, which means encoded with its index and term, and appended to the log.
  * 3. Committed: it waits for the state machine's results.
- * An uncommitted batch that is truncated from this worker's log is displaced. A later leader may still commit it.
+ * If an uncommitted batch is truncated from this worker's log, it is called "displaced". A later leader may still
+ * commit it.
  *
- * Out-of-line values are logged first, in pieces, as bulk batches: batches whose content only the scribes need.
+ * Out-of-line values are logged before their commands. They are split into pieces, and each piece is one bulk batch: a
+ * batch whose content only the scribes need.
  *
  * Every proposal gets exactly one result. A proposal is reported as *not executed* only if it was never appended, or if
  * another entry was committed in its place.
@@ -30,14 +32,15 @@ import type { BatchBuffer, BatchMemory } from './batch-memory.ts';
 import { BatchSize, type BatchSizes } from './batch-size.ts';
 import { type DataBlobLimits, OpenDataBlob } from './open-data-blob.ts';
 
-/** With this many batches in flight, the next one waits until it has `baseBatchBytes` or one of them is committed. */
+/** With this many batches in flight, a forming batch is held back until it has `baseBatchBytes` or a batch commits. */
 const MAX_SMALL_BATCHES = 8;
 
 /** Synthetic load may take this fraction of the queue. The rest is reserved for commands. */
 const SYNTHETIC_SHARE = 1 / 2;
 
 /**
- * A batch takes no more commands once their out-of-line values have this size. Each command waits for all the values.
+ * A batch accepts no more commands once their out-of-line values total this size. All the values are logged before the
+ * batch, so each additional value delays every command in the batch.
  */
 const ENOUGH_OUT_OF_LINE_BYTES = 1024 * 1024;
 
@@ -50,7 +53,7 @@ export type Settlement =
 export interface Proposal {
   /** Number of entries. */
   readonly count: number;
-  /** Size of the encoded entries, in bytes. It may include a session header that is not written. */
+  /** Size of the encoded entries, in bytes. It may count a session header that `write` then leaves out. */
   readonly bytes: number;
   /** True if the leader appends the entries even when the state machine's memory is full. */
   readonly evenIfFull: boolean;
@@ -102,7 +105,7 @@ interface Forming {
   /** The pieces of out-of-line values that must still be logged before this batch. */
   readonly pieces: Bulk[];
   outOfLineBytes: number;
-  /** True once the first piece is in the log. The batch then takes no more proposals. */
+  /** True once the first of `pieces` is in the log. The batch then accepts no more proposals. */
   isBegun: boolean;
   readonly isSynthetic: boolean;
   readonly writer: EntryWriter;
@@ -130,7 +133,8 @@ export class Proposals {
   readonly #size: BatchSize;
   readonly #memory: BatchMemory | undefined;
   /**
-   * Forming batches, in the order of appending. Commands go before synthetic load, so a benchmark hardly delays them.
+   * Forming batches, in the order in which they will be appended. Batches of commands go before synthetic load, so that
+   * a benchmark hardly delays real commands.
    */
   #forming: Forming[] = [];
   #queuedBytes = 0;
@@ -161,19 +165,19 @@ export class Proposals {
     return this.#queuedBytes + bytesOf(this.#uncommitted);
   }
 
-  /** When the open data blob is due to be closed. Infinite if none is open, or a batch's values are partly logged. */
+  /** When to close the open data blob. Infinity if none is open, or while a batch has begun to log its values there. */
   get dataBlobClosesAt(): number {
     return this.#forming[0]?.isBegun === true ? Number.POSITIVE_INFINITY : this.#dataBlob.closesAt;
   }
 
-  /** True if a new command could be appended at once. Synthetic load does not count against the limit of batches. */
+  /** True if a new command could be appended immediately. Synthetic batches do not count towards the batch limit. */
   get hasSpaceForCommand(): boolean {
     if (this.#forming[0]?.isSynthetic === false) return false;
     const { maxBatchesInFlight: max } = this.#limits;
     return this.uncommitted < max || this.#uncommitted.filter(({ batch }) => batch.kind === 'command').length < max;
   }
 
-  /** How much the oldest waiting batch holds. It is full if another proposal like its last one would not fit. */
+  /** How full the oldest forming batch is. `full` means that waiting for more proposals would gain little. */
   get waiting(): 'none' | 'some' | 'full' {
     const first = this.#forming[0];
     if (first === undefined) return 'none';
@@ -184,8 +188,8 @@ export class Proposals {
   }
 
   /**
-   * True if the oldest waiting batch is not worth a write to the disk yet, because the scribes have enough to do. It
-   * then waits for more proposals, or for the commit of the batches before it (decision 0058).
+   * True if the oldest forming batch should not be appended yet, because it is not full and the scribes are busy with
+   * earlier batches. It waits for more proposals, or for the commit of those batches (decision 0058).
    */
   get isHeldBack(): boolean {
     if (this.waiting !== 'some') return false;
@@ -201,7 +205,7 @@ export class Proposals {
     const bytes = proposal.bytes + (outOfLineValue === undefined ? 0 : PLACE_BYTES);
     const bound = this.#limits.maxQueuedBytes * (isSynthetic ? SYNTHETIC_SHARE : 1);
     if (this.#queuedBytes + bytes + (outOfLineValue?.length ?? 0) > bound) {
-      const queued = `${this.#queuedBytes} bytes are queued, the bound is ${bound}; slow down and retry`;
+      const queued = `${this.#queuedBytes} bytes are queued, and the limit is ${bound}; slow down and retry`;
       this.#outcomes.fail(proposal, new ScriptoriumError('OVERLOADED', queued));
       return;
     }
@@ -304,7 +308,8 @@ export class Proposals {
 
   /**
    * Handles the loss of leadership. The next leader's first entry closes the open data blob, and no later command may
-   * refer to it. So if a forming batch has already logged values there, the queued proposals are refused.
+   * refer to that blob. If a forming batch has already logged values into the blob, its commands can therefore never be
+   * appended, and all queued proposals are refused.
    */
   resign(error: () => ScriptoriumError): void {
     this.#dataBlob.close();
@@ -312,8 +317,8 @@ export class Proposals {
   }
 
   /**
-   * Returns the next batch to append, with the given log position; the caller must append it. That is the oldest
-   * forming batch, or the next piece of its out-of-line values if any are left.
+   * Encodes the oldest forming batch at the given log position, and returns it. If pieces of its out-of-line values are
+   * still to be logged, returns a bulk batch with the next piece instead. The caller must append the returned batch.
    */
   seal(term: number, firstIndex: Index, timestampMillis: number, now: number): { batch: Batch; queuedSince: number } {
     const first = this.#forming[0];
@@ -336,8 +341,8 @@ export class Proposals {
   }
 
   /**
-   * Marks the batches from the index `from` on as displaced. Their proposals wait, since a leader may still commit
-   * them.
+   * Marks the batches from the index `from` on as displaced. Their proposals stay pending, because a later leader may
+   * still commit these batches.
    */
   truncated(from: Index): void {
     this.#displaced.push(...this.#uncommitted.filter(({ batch }) => batch.firstIndex >= from));
@@ -352,7 +357,7 @@ export class Proposals {
     const last = lastIndex(batch);
     let found: InFlight | null = null;
     const decide = (entry: InFlight): boolean => {
-      // A later proposal can still be committed, unless its term is lower: terms never decrease along a log.
+      // An entry after `batch` can still be committed, unless its term is lower: terms never decrease along a log.
       if (entry.batch.firstIndex > last && entry.batch.term >= batch.term) return true;
       if (isSame(entry.batch, batch)) found = entry;
       else this.#outcomes.failAll(entry.proposals, superseded(entry.batch.firstIndex));
@@ -410,7 +415,7 @@ export class Proposals {
   /** Refuses all proposals that are not in the log yet. They are reported as not executed. */
   refuseForming(error: () => ScriptoriumError): void {
     const forming = this.#forming;
-    this.#forming = []; // clear the list first: a refused caller may propose again at once
+    this.#forming = []; // clear the list first: a refused caller may propose again synchronously
     this.#queuedBytes = 0;
     for (const { proposals } of forming) this.#outcomes.failAll(proposals, error());
   }
@@ -424,7 +429,10 @@ export class Proposals {
     if (hasWithdrawn) this.refuseForming(error);
   }
 
-  /** Fails all proposals, because this worker can commit nothing more. Those in the log may still take effect. */
+  /**
+   * Fails all uncommitted proposals, because this worker can commit nothing more. Proposals that are already in the log
+   * may still take effect, so they get the error from `unknown`.
+   */
   halt(refused: () => ScriptoriumError, unknown: () => ScriptoriumError): void {
     this.refuseForming(refused);
     for (const { proposals } of [...this.#uncommitted, ...this.#displaced])

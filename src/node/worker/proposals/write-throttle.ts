@@ -5,7 +5,10 @@
 import type { Clock } from '../../../base/clock.ts';
 import { assert } from '../../../core/assert.ts';
 
-/** Idle time up to this much is credited to later writes, so that a late timer does not slow writes down further. */
+/**
+ * After a pause, writes may exceed the rate to make up for at most this much lost time. Without this allowance, each
+ * timer that fires late would push the rate further below the limit.
+ */
 const CATCH_UP_MILLIS = 50;
 
 export class WriteThrottle {

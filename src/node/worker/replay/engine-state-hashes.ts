@@ -1,9 +1,11 @@
 /**
- * Writes and verifies the state hashes of an engine. `ReplayGuard` acts on a difference, as for a state machine.
+ * Logs and verifies the state hashes of an engine, such as Redis. If a hash differs, `ReplayGuard` reacts as it does
+ * for a state machine.
  *
- * A state machine hashes its whole state at one index of the log. An engine cannot do that: the leader's server is
- * ahead of the log, and its state may be too large to hash at once. So the server hashes one part after another, and
- * appends each hash right after the effects that it includes. One such series over the whole state is a pass.
+ * A state machine hashes its whole state at one index of the log. An engine cannot do that: the leader's server
+ * executes commands before they are logged, and its state may be too large to hash in one step. So the server hashes
+ * one part of the state after another. It appends each hash to the log right after the last change that the hash
+ * covers. One such series of hashes over the whole state is called a pass.
  *
  * This file decides when a pass is due: after a change of the state, and when a worker has joined or caught up.
  * Nothing else starts a pass, so the log of an idle cluster stops growing.
@@ -35,13 +37,15 @@ export class EngineStateHashes implements DriverObserver {
   /** Whether the state has changed, or a worker has joined, since the last pass began. */
   #isDue = true;
   /**
-   * Whether a learner lagged when the last pass began. Hashes may expire, so it gets a new pass once it has caught up.
+   * Whether a learner was lagging when the last pass began. A hash may expire before a lagging learner reaches it, so
+   * another pass runs once the learner has caught up.
    */
   #awaitsLearner = false;
   /** The term in which a pass is about to begin or under way; null if none is. */
   #passTerm: Term | null = null;
   /**
-   * The term in which this server last appended a state hash; null if it never has. It skips verifying its own hashes.
+   * The term in which this server last appended a state hash; null if it never has. The hashes of that term are the
+   * server's own, so the server does not verify them.
    */
   #appendedTerm: Term | null = null;
   #cancelPause: () => void = () => {};
@@ -67,11 +71,14 @@ export class EngineStateHashes implements DriverObserver {
     this.#schedule();
   }
 
-  /** Appends `hashes` to the log at once. Returns false if this worker does not lead in `term`, or has no room now. */
+  /**
+   * Appends `hashes` to the log immediately. Returns false if this worker does not lead in `term`, or cannot accept
+   * another proposal right now.
+   */
   append(term: Term, hashes: Uint8Array): boolean {
     const { driver } = this.#worker;
     if (hashes.length > MAX_STATE_HASH_BYTES) {
-      const message = `a state hash has ${hashes.length} bytes, and at most ${MAX_STATE_HASH_BYTES} are allowed; hash smaller parts`;
+      const message = `a state hash has ${hashes.length} bytes, but the limit is ${MAX_STATE_HASH_BYTES}; hash the state in smaller parts`;
       throw new ScriptoriumError('TOO_LARGE', message);
     }
     if (!this.#leadsIn(term) || !driver.canPropose) return false;
@@ -80,12 +87,15 @@ export class EngineStateHashes implements DriverObserver {
     return true;
   }
 
-  /** Whether the server is to verify a state hash that was logged in this term. */
+  /** Returns whether the server must verify a state hash that was logged in `term`. */
   mustVerify(term: Term): boolean {
     return term !== this.#appendedTerm && this.#server.verifyStateHash !== undefined;
   }
 
-  /** Has the server verify `hashes`, and stops the worker if they differ. The server must be exactly at `entry`. */
+  /**
+   * Asks the server to verify `hashes`, and stops the worker if they differ. The server must have applied the log
+   * exactly up to `entry`.
+   */
   async compare(entry: Index, hashes: Uint8Array): Promise<void> {
     const difference = (await this.#server.verifyStateHash?.(hashes)) ?? null;
     if (difference !== null && !this.#worker.driver.isStopped) this.#guard.engineDiffers(entry, difference);
@@ -130,7 +140,10 @@ export class EngineStateHashes implements DriverObserver {
     });
   }
 
-  /** Runs a pass if it is still due. A learner lags if it is before `applied`, this worker's index before the pause. */
+  /**
+   * Runs a pass if one is still due. `applied` is this worker's applied index from before the pause. A learner that has
+   * not reached that index counts as lagging.
+   */
   async #pass(term: Term, applied: Index): Promise<void> {
     const { peers, learners } = this.#worker;
     const addresses = learners();
@@ -142,10 +155,10 @@ export class EngineStateHashes implements DriverObserver {
   }
 
   /**
-   * Gets a diverged leader out of its halt. A diverged worker is repaired from the leader's snapshot, so a diverged
-   * leader first transfers its leadership to a worker that has not halted. If there is none, the state that was hashed
-   * is lost. The log still has every committed effect, so the leader skips the state hash, and the cluster continues
-   * with the state that the log gives.
+   * Gets a diverged leader out of its halt. A diverged worker is normally repaired from the leader's snapshot, so a
+   * diverged leader first tries to transfer its leadership to a worker that has not halted. If that fails, the state
+   * that was hashed is considered lost. The log still has every committed change. So the leader orders all workers to
+   * skip the entry with the state hash, and the cluster continues with the state that results from replaying the log.
    */
   async #passLeadOn(): Promise<void> {
     const { driver, peers, learners, adminCommands, options } = this.#worker;
@@ -159,7 +172,7 @@ export class EngineStateHashes implements DriverObserver {
     if (fit !== undefined && (await driver.transferLeadership(fit.status.incarnation))) return;
     if (++this.#failedTransfers < TRANSFER_ATTEMPTS) return;
     await adminCommands.skip(stuckAt);
-    const what = `${divergence}, and no other worker can lead; the cluster continues with the state that the log gives`;
+    const what = `${divergence}, and no other worker can lead; the cluster continues with the state rebuilt from the log`;
     options.alarms.raise(ACCEPTED_DIFFERENCE, what, { forMillis: NOTABLE_MILLIS });
   }
 }

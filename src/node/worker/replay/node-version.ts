@@ -1,7 +1,8 @@
 /**
- * Helpers for a cluster whose workers run different major versions of Node.js. Each version has another V8, which may
- * compute different numbers from the same code. So a worker avoids replaying commands that another version has
- * answered, and starts from a snapshot by that version instead.
+ * Helpers for a cluster whose workers run different major versions of Node.js. Each version has a different V8, which
+ * may compute different numbers from the same code. A replay could then contradict the results that clients have
+ * received. So a worker avoids replaying commands that a leader on another version has answered, and starts from a
+ * snapshot that was taken on that version instead.
  */
 import { systemClock } from '../../../base/clock.ts';
 import { Peers } from '../../../net/rpc/peers.ts';
@@ -19,7 +20,8 @@ export const NODE_MAJOR = Number.parseInt(process.versions.node, 10);
 export const nodeMajorOf = ({ host }: WorkerStatus): number => Number.parseInt(host.node, 10);
 
 /**
- * Whether the host runs a user's state machine. Engines and this package's own machines do not depend on V8's version.
+ * Returns true if the host runs a user's state machine. Only such code can depend on V8's version: engines and this
+ * package's built-in machines do not.
  */
 export const runsUserCode = ({ copy, code }: StateHost): boolean => copy === null && versionOf(code) === null;
 
@@ -50,8 +52,8 @@ export async function askForSnapshot(
 
 /**
  * If the leader at `address` runs another version of Node.js, asks it for a snapshot, so that this worker need not
- * replay the leader's commands. Never rejects: the leader's status shows a failed snapshot, and this worker then
- * replays the log, checked by the state hashes.
+ * replay the leader's commands. Never rejects. If the snapshot fails, the leader's status shows the failure, and this
+ * worker replays the log after all. The state hashes then reveal any difference.
  */
 export async function askOtherVersionForSnapshot(
   address: string,
@@ -63,7 +65,7 @@ export async function askOtherVersionForSnapshot(
   try {
     const [leader] = await peers.workers([address]);
     if (leader === undefined || nodeMajorOf(leader.status) === NODE_MAJOR) return;
-    // The leader has answered no command yet: the last answers came from this worker's version, so replaying is safe.
+    // Replaying is safe if the last commands were answered on this worker's version, before this leader took over.
     if (leader.status.answeringNodeMajor === NODE_MAJOR) return;
     if (leader.status.snapshots.logBytes === null) return;
     onAsking?.();

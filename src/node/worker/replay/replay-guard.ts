@@ -4,12 +4,14 @@
  * hashes its state, and then logs its own hash. Every worker compares the two. This is the only check for diverging
  * state, for all kinds of state machines and for engines.
  *
- * `StateHashWriter` and `EngineStateHashes` write the state hashes, and this file acts on them. On a difference, it
- * stops the worker before the state hash, raises an alarm, and keeps the state from becoming a snapshot. The worker
- * continues from a newer snapshot, or when an operator has the state hash skipped.
+ * `StateHashWriter` and `EngineStateHashes` write the state hashes, and this file acts on them. If the hashes differ,
+ * it halts the worker before the entry with the leader's hash, raises an alarm, and forbids snapshots of this state.
+ * The worker continues when there is a newer snapshot, or when an operator orders that entry to be skipped.
  *
  * A state hash has a checksum of the results, and a digest of the whole state if the state machine provides `digest`.
- * A mark also names the leader's version of Node.js. That version is said to have answered the commands that follow.
+ *
+ * A mark also records the leader's version of Node.js. This file says that this version has "answered" the commands
+ * after the mark, because clients got their results from that leader.
  */
 
 import { DIVERGED_REPLAY, NOTABLE_MILLIS, REBUILT_ENGINE } from '../../../base/alarms/kinds.ts';
@@ -23,13 +25,14 @@ import type { EngineGuard, RunningWorker } from '../running-worker.ts';
 import { askForSnapshot, askOtherVersionForSnapshot, NODE_MAJOR, runsUserCode } from './node-version.ts';
 
 /**
- * Bounds of the doubling pause between a diverged worker's requests for a snapshot, which are costly for the leader.
+ * A diverged worker keeps asking the leader for a snapshot. Snapshots are costly, so the pause between two requests
+ * doubles, within these bounds.
  */
 const ASK_MILLIS = { min: 5000, max: 300_000 };
 /** The shortest delay before a worker with a diverged engine asks the leader for a snapshot. */
 const REPAIR_MILLIS = 500;
 /**
- * If an engine differs again and again, the leader spends at most this part of its time on snapshots that repair it.
+ * If an engine diverges repeatedly, the leader spends at most this fraction of its time on snapshots that repair it.
  */
 const REPAIR_SHARE = 1 / 10;
 
@@ -44,8 +47,8 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
   /** Like `changedAt`, but only for entries that another version of Node.js has answered. */
   #foreignAt: Index = 0;
   /**
-   * The first entry answered by another version whose effect on this state no digest has confirmed. Null if there is
-   * none, or if this worker's version has since become the one that answers.
+   * The first entry that another version of Node.js has answered, and after which no digest has confirmed this state.
+   * Null if there is no such entry. Also reset to null when a leader with this worker's version logs a mark.
    */
   #unconfirmedFrom: Index | null = null;
   /** Index of the snapshot from which this state was restored; 0 if there was none. */
@@ -54,7 +57,7 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
   verifiedThrough: Index;
   /** This worker's own state hash at the last mark; null before the first mark. */
   marked: StateHash | null = null;
-  /** State hashes that the state machine has computed at marks that `verify` has not seen yet. */
+  /** The state machine's hashes at marks that it has applied, but that `verify` has not processed yet. */
   #made: StateHash[] = [];
   #cancelAsking: (() => void) | null = null;
 
@@ -78,12 +81,12 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
     return this.dependsOnNodeVersion && this.answeredBy !== 0 && this.answeredBy !== NODE_MAJOR;
   }
 
-  /** Names the entries that another version has answered, and that no state hash covers; null if there are none. */
+  /** Describes the entries that another version has answered and that no state hash covers; null if there are none. */
   get unverified(): string | null {
     return this.#foreignAt > this.verifiedThrough ? `entries ${this.verifiedThrough + 1} to ${this.#foreignAt}` : null;
   }
 
-  /** Whether this state may differ from the state on the version that answered. Only a digest can rule that out. */
+  /** Whether this state may differ from that of a leader on another Node.js version. Only a digest can rule it out. */
   get isUnconfirmed(): boolean {
     return this.#unconfirmedFrom !== null;
   }
@@ -93,7 +96,7 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
     const { divergence } = this.#worker.options.poison;
     if (divergence !== null) throw new ScriptoriumError('SNAPSHOT_REFUSED', `${divergence}; ask another worker`);
     if (!this.isUnconfirmed) return;
-    const message = `this worker has computed entries ${this.#unconfirmedFrom} to ${this.#foreignAt} on another version of Node.js than has answered them; ask a worker on Node.js ${this.answeredBy}`;
+    const message = `this worker applied entries ${this.#unconfirmedFrom} to ${this.#foreignAt} on a different version of Node.js than the leader that answered them; ask a worker on Node.js ${this.answeredBy}`;
     throw new ScriptoriumError('SNAPSHOT_REFUSED', message);
   }
 
@@ -119,7 +122,7 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
     const { options } = this.#worker;
     if (options.poison.voidsStateHash(entry)) return;
     const why = `the engine differs from the state hash in entry ${entry} in ${what}`;
-    // An engine's halt ends by itself within seconds. This alarm lasts longer, so that an operator notices the event.
+    // A worker with an engine recovers automatically within seconds. The alarm lasts longer, so that it gets noticed.
     options.alarms.raise(REBUILT_ENGINE, why, { forMillis: NOTABLE_MILLIS });
     this.#stopBefore(entry, why);
   }
@@ -145,9 +148,9 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
   }
 
   /**
-   * Asks the leader for a snapshot if that is the remedy: for an engine, which need not be deterministic, and for a
-   * leader on another version of Node.js. Any other divergence is a fault that needs an operator. Never rejects: the
-   * leader's status shows a failed snapshot.
+   * Asks the leader for a snapshot, in the two cases in which a divergence is expected: this worker runs an engine,
+   * which need not be deterministic, or the leader runs another version of Node.js. Any other divergence is a fault
+   * that needs an operator. Never rejects; if the snapshot fails, the leader's status shows the failure.
    */
   async #askLeaderForSnapshot(leader: string): Promise<void> {
     const { host, options, signal } = this.#worker;
@@ -172,8 +175,8 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
     const { options, host } = this.#worker;
     // This worker has no hash of its own if the mark lies within the snapshot from which it started.
     if (this.marked?.index !== logged.index || options.poison.voidsStateHash(entry)) return;
-    // After `upgrade-code --replay`, new code stands in for the old code on earlier entries. It must give the same
-    // results there, but its digest only has to match from the upgrade on.
+    // After `upgrade-code --replay`, the new code also applies the entries from before the upgrade. For those entries,
+    // it must give the same results as the old code, but its digest may differ.
     const isStandIn = host.asThread().library.standIns.some(({ index }) => logged.index < index);
     const difference = differenceOf(logged, isStandIn ? { ...this.marked, digest: logged.digest } : this.marked);
     if (difference === null) {
@@ -183,19 +186,20 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
       return;
     }
     const versions = this.followsOtherVersion
-      ? `Node.js ${this.answeredBy} has answered them, and this is Node.js ${NODE_MAJOR}`
-      : 'it depends on more than the log';
-    const why = `entries ${this.verifiedThrough + 1} to ${logged.index} do not give what the state hash in entry ${entry} says: the state machine ${difference}; ${versions}`;
+      ? `the leader ran these entries on Node.js ${this.answeredBy}, but this worker runs Node.js ${NODE_MAJOR}`
+      : 'it depends on something other than the log';
+    const why = `applying entries ${this.verifiedThrough + 1} to ${logged.index} does not reproduce the state hash in entry ${entry}: the state machine ${difference}; ${versions}`;
     this.#stopBefore(entry, why);
   }
 
   /**
-   * Restarts from the snapshot at `index` if it covers unconfirmed entries, since its state is the authoritative one.
+   * Restarts from the snapshot at `index` if it covers entries that are unconfirmed here (see `#unconfirmedFrom`). This
+   * worker's state may be wrong, whereas the snapshot's state is authoritative.
    */
   #preferSnapshot(index: Index): void {
     const { options, restart } = this.#worker;
     const hasTried = options.needs >= index || options.poison.stuckAt !== null;
     if (this.#unconfirmedFrom === null || index < this.#unconfirmedFrom || hasTried) return;
-    restart(new ScriptoriumError('RANGE_GONE', 'another version of Node.js has left its state in a snapshot'), index);
+    restart(new ScriptoriumError('RANGE_GONE', 'restarting from a snapshot made on another version of Node.js'), index);
   }
 }

@@ -1,12 +1,13 @@
 /**
- * Writes the state hashes of a state machine, against which `ReplayGuard` checks every worker's state. The leader first
- * logs a mark, an entry at which every worker hashes its state. When it has applied the mark, it logs its own hash. So
- * no write has to wait for a hash. A state hash follows only a change of the state or a worker that joins, so the log
- * of an idle cluster stops growing.
+ * Logs the leader's state hashes, against which `ReplayGuard` checks every worker's state. The leader first logs a
+ * mark, an entry at which every worker hashes its state. When the leader has applied the mark, it logs its own hash in
+ * a second entry. This way no write has to wait for a hash. A hash is logged only after the state has changed or a
+ * worker has joined, so the log of an idle cluster stops growing.
  *
  * This file also handles leadership changes between major versions of Node.js, which may compute different results.
  * Before it transfers leadership, a leader logs a state hash. If its successor may run another version, it also takes
- * a snapshot. A new leader on another version first looks for a worker or a snapshot with the old version's state.
+ * a snapshot. A new leader that runs another version than its predecessor first looks for a worker or a snapshot that
+ * has the state as the predecessor's version computed it.
  */
 import { FAILING_JOB, NOTABLE_MILLIS, UNVERIFIED_REPLAY } from '../../../base/alarms/kinds.ts';
 import { pause, systemClock } from '../../../base/clock.ts';
@@ -25,13 +26,16 @@ import type { ReplayGuard } from './replay-guard.ts';
 const STATE_HASH_MILLIS = 1000;
 /** Time that a new leader waits for the other workers to connect to it. */
 const FOLLOWERS_MILLIS = 500;
-/** For this long, leadership is offered again and again to a worker that may still be catching up with the log. */
+/** How long a new leader keeps offering leadership to a worker on its predecessor's version, which may be behind. */
 const OFFER_MILLIS = 5000;
 /** Longest time for which writes wait for the state hash before a transfer of leadership. */
 const TRANSFER_MILLIS = 1000;
-/** Longest wait for the snapshot before a stopping leader tries to transfer its leadership. */
+/** Longest time that a stopping leader waits for its final snapshot before it tries to transfer leadership. */
 const STOP_MILLIS = 8000;
-/** Extra time for that snapshot if no worker takes over. Process supervisors commonly kill after 30 seconds in all. */
+/**
+ * Additional time for the final snapshot if no worker takes over. The total stays below the 30 seconds after which
+ * process supervisors commonly kill a process.
+ */
 const LAST_WORKER_MILLIS = 17_000;
 
 /** Resolves when `work` has resolved or rejected, or after `millis` at the latest. */
@@ -73,7 +77,10 @@ export class StateHashWriter implements DriverObserver {
     worker.driver.observe(this);
   }
 
-  /** True while new commands must wait. A leader also holds them until the log names its own version of Node.js. */
+  /**
+   * True while new commands must wait. One such case is a new leader whose predecessor ran another version of Node.js,
+   * until the new leader has logged its own version.
+   */
   get holdsWrites(): boolean {
     return this.#holds > 0 || (this.#guard.followsOtherVersion && this.#leads);
   }
@@ -104,7 +111,7 @@ export class StateHashWriter implements DriverObserver {
     this.#wake();
   }
 
-  /** Logs the state hash that is due, unless that takes too long. Never rejects. */
+  /** Logs a state hash if one is due, and waits at most TRANSFER_MILLIS for that. Never rejects. */
   logStateHashNow(): Promise<void> {
     return atMost(TRANSFER_MILLIS, this.#logStateHash());
   }
@@ -117,9 +124,9 @@ export class StateHashWriter implements DriverObserver {
   }
 
   /**
-   * Logs a state hash of everything that this worker has answered, and then transfers leadership to `to`. Resolves with
-   * false if `to` runs another version of Node.js. Such a worker needs a snapshot first, and writes would wait too
-   * long.
+   * Logs a state hash that covers every command that this worker has answered, and then transfers leadership to `to`.
+   * Resolves with false if `to` runs another version of Node.js. Such a worker would need a snapshot first, and writes
+   * would have to wait too long for it.
    */
   async transferLeadership(to: Incarnation): Promise<boolean> {
     const isAlike = !this.#guard.dependsOnNodeVersion || (await this.#learnersOn(NODE_MAJOR)).includes(to);
@@ -128,7 +135,7 @@ export class StateHashWriter implements DriverObserver {
 
   /**
    * Gives up leadership before a planned stop. Prefers a successor on the same version of Node.js. If there is none,
-   * leaves a snapshot, because the next leader may run another version.
+   * takes a snapshot first, because the next leader may run another version.
    */
   async retire(): Promise<void> {
     if (!this.#leads) return void (await this.#worker.driver.transferLeadership());
@@ -161,9 +168,10 @@ export class StateHashWriter implements DriverObserver {
   }
 
   /**
-   * Decides whether a newly connected worker needs a state hash. If the newest snapshot covers the last mark, that
-   * worker finds no state hash to check in an idle log. A new one is useful only if the state machine has a `digest`:
-   * the checksum of results is restored from the snapshot, so it would always match.
+   * Decides whether to log a state hash for a newly connected worker. That worker starts from the newest snapshot. If
+   * the snapshot is newer than the last mark and the log is idle, the worker never reaches a hash to check itself
+   * against. A new hash is useful only if the state machine has a `digest`. The hash's other part, the checksum of
+   * results, is restored from the snapshot and would always match.
    */
   async #considerNewcomers(): Promise<void> {
     const { driver, host } = this.#worker;
@@ -182,7 +190,10 @@ export class StateHashWriter implements DriverObserver {
     return this.#transferAfter(TRANSFER_MILLIS, () => this.#logStateHash(), to);
   }
 
-  /** Holds writes, gives `work` up to `millis` on the fully applied log, and then transfers leadership to `to`. */
+  /**
+   * Holds back writes, waits until the whole log is applied, and runs `work`. When `work` has finished, or after
+   * `millis` at the latest, transfers leadership to `to`.
+   */
   async #transferAfter(millis: number, work: () => Promise<void>, to: Incarnation | null): Promise<boolean> {
     const { driver, alarms } = this.#worker;
     this.#holds++;
@@ -230,9 +241,10 @@ export class StateHashWriter implements DriverObserver {
   }
 
   /**
-   * Prepares this leader to answer in place of another version of Node.js. Its replayed state may differ from the state
-   * that answered the clients. So it first offers leadership to a worker on the other version, and otherwise points all
-   * workers to the newest snapshot. Resolves with false if this worker no longer leads.
+   * Prepares this leader to take over from a leader that ran another version of Node.js. This worker's replay of the
+   * log may have produced a state that differs from the one that clients have seen. So it first offers leadership to a
+   * worker on the other version. If none takes over, it logs a note that makes all workers use the newest snapshot.
+   * Resolves with false if this worker no longer leads.
    */
   async #takeOver(): Promise<boolean> {
     const { driver, alarms } = this.#worker;
@@ -249,12 +261,14 @@ export class StateHashWriter implements DriverObserver {
     if (index > 0 && stillLeads()) await this.#log({ kind: 'snapshot', index });
     if (!stillLeads()) return false;
     if (unverified === null) return true;
-    const what = `Node.js ${NODE_MAJOR} has replayed ${unverified}, which Node.js ${answeredBy} has answered and no state hash covers`;
+    const what =
+      `Node.js ${NODE_MAJOR} has replayed ${unverified}, which Node.js ${answeredBy} originally applied; ` +
+      'no state hash verifies the result';
     alarms.raise(UNVERIFIED_REPLAY, what, { forMillis: NOTABLE_MILLIS });
     return true;
   }
 
-  /** Returns the learners on this version of Node.js that have not halted, the most up-to-date first. */
+  /** Returns the learners that run Node.js `nodeMajor` and have not halted, the most up-to-date first. */
   async #learnersOn(nodeMajor: number): Promise<readonly Incarnation[]> {
     const { peers, learners } = this.#worker;
     try {
@@ -273,7 +287,7 @@ export class StateHashWriter implements DriverObserver {
   async #log(note: ReplayNote): Promise<boolean> {
     const { driver } = this.#worker;
     const mayAppend = (): boolean => driver.core.canPropose && !this.#options.isHeld();
-    this.#holds++; // otherwise, on a busy leader, commands would take all room in the log before the note
+    this.#holds++; // otherwise, on a busy leader, new commands would always take the free room ahead of the note
     while (!mayAppend() && (await this.#until(mayAppend)));
     this.#holds--;
     const batch = this.#isInCharge && mayAppend() ? encodeNoteBatch(driver.nextPlace(), note) : null;

@@ -30,7 +30,7 @@ export async function catchUp(worker: RunningWorker): Promise<Error | null> {
 function barrier({ driver }: RunningWorker): Promise<Error | null> {
   return new Promise((resolve) => {
     const late = (): void =>
-      resolve(new ScriptoriumError('NO_LEADER', 'no leader confirms which entries are committed'));
+      resolve(new ScriptoriumError('NO_LEADER', 'no leader has confirmed which entries are committed'));
     const cancel = systemClock.setTimer(STALLED_MILLIS, late);
     const end = (reason: Error | null): void => {
       cancel();

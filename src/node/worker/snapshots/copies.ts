@@ -1,7 +1,7 @@
 /**
- * Makes temporary copies of a worker's state machine, for snapshots and dry runs. The live state machine is the one
- * that serves clients. A copy is normally rebuilt from the scribes' snapshot and log, so that the live one need not
- * pause. If that fails, it can be cloned from the live one. Either way, its state hash must match the live state's.
+ * Makes temporary copies of a worker's state machine, for snapshots and dry runs. A copy is normally rebuilt from the
+ * scribes' snapshot and log, so that the live state machine, which serves clients, need not pause. If the rebuild
+ * fails, the live state can be cloned instead. Either way, the copy's state hash must match that of the live state.
  */
 
 import { NOTABLE_MILLIS, UNREPEATABLE_STATE } from '../../../base/alarms/kinds.ts';
@@ -21,7 +21,7 @@ import { describe, Shadow } from './shadow.ts';
 /** The state that was rebuilt from the scribes differs from this worker's live state. */
 export class CopyDiffers extends Error {}
 
-/** A copy could not be brought to the live state; `cause` says why. */
+/** A copy that matches the live state could not be rebuilt; `cause` says why. */
 export class NoCopy extends Error {}
 
 export interface Rebuilt {
@@ -40,8 +40,8 @@ export class Copies {
   #hasCopy = false;
 
   /**
-   * Copies run at a low priority and rest between steps, unless `isAwaited` returns true. They also stop resting once
-   * the log has grown by `urgentBytes`.
+   * Copies run at a low priority and pause between steps, to leave the processor to the live state machine. Neither
+   * applies if `isAwaited` returns true. The pauses also end once the log has grown by `urgentBytes`.
    */
   constructor(worker: RunningWorker, urgentBytes: number, isAwaited: () => boolean) {
     const { driver, options, host } = worker;
@@ -60,8 +60,8 @@ export class Copies {
   }
 
   /**
-   * Calls `use` with a new, empty state machine, and stops it afterwards. `standIn` is other code to replay the log
-   * with.
+   * Calls `use` with a new, empty state machine, and stops that state machine afterwards. If `standIn` is given, the
+   * copy replays the log with the new code of that upgrade, in place of the code that the upgrade replaces.
    */
   async withEmpty<T>(use: (copy: Shadow) => Promise<T>, standIn?: StandIn): Promise<T> {
     assert(!this.#hasCopy, 'there is at most one copy of the state besides the live state');
@@ -84,14 +84,15 @@ export class Copies {
   }
 
   /**
-   * Calls `use` with a copy that was rebuilt from the scribes. Rejects with `NoCopy` if that fails or the copy differs.
+   * Calls `use` with a copy that was rebuilt from the scribes' snapshot and log. Rejects with `NoCopy` if the rebuild
+   * fails, or if the copy differs from the live state.
    */
   withRebuilt<T>(use: (rebuilt: Rebuilt) => Promise<T>, standIn?: StandIn): Promise<T> {
     return this.withEmpty(async (copy) => {
       const rebuilt = await this.#rebuild(copy).catch((cause: Error) => {
         this.worker.signal.throwIfAborted();
         if (cause instanceof CopyDiffers && standIn === undefined)
-          this.worker.alarms.raise(UNREPEATABLE_STATE, "the log, applied again, does not give the worker's state", {
+          this.worker.alarms.raise(UNREPEATABLE_STATE, "replaying the log does not reproduce the worker's state", {
             cause,
             forMillis: NOTABLE_MILLIS,
           });
@@ -128,7 +129,7 @@ export class Copies {
     await copy.catchUp(stateHash.index);
     const difference = differenceOf(stateHash, await copy.host.stateHash());
     if (difference !== null)
-      throw new CopyDiffers(`the state that is rebuilt from ${originOf(start?.snapshot.id.index)} ${difference}`);
+      throw new CopyDiffers(`the state rebuilt from ${originOf(start?.snapshot.id.index)} ${difference}`);
     return { copy, stateHash, start: start?.isWhole === true ? start.snapshot : null };
   }
 }
@@ -141,5 +142,5 @@ export const emptyLog = (): ScriptoriumError => new ScriptoriumError('SNAPSHOT_R
 export const notRestored = (how: string): ScriptoriumError =>
   new ScriptoriumError(
     'SNAPSHOT_REFUSED',
-    `a state machine that is restored from the new snapshot ${how}; the snapshot is not used, and the log is kept; see that \`snapshot\` and \`restore\` cover the whole state, and that \`apply\` and \`read\` depend on the log alone, then deploy the correction with \`scriptorium upgrade-code --replay\``,
+    `a state machine that is restored from the new snapshot ${how}; the snapshot is not used, and the log is kept; make sure that \`snapshot\` and \`restore\` cover the whole state, and that \`apply\` and \`read\` depend only on the log, then deploy the fix with \`scriptorium upgrade-code --replay\``,
   );

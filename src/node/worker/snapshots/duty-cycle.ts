@@ -1,14 +1,15 @@
 /**
- * Slows down the work on a copy of the state machine by inserting rests. A low priority is not enough: with few
- * processors, or a container's CPU quota, steady work can make every other process wait for up to 100 ms.
+ * Slows down background work on a copy of the state machine, such as taking a snapshot, by inserting pauses ("rests").
+ * A low priority is not enough: with few processors, or under a container's CPU quota, continuous work can make every
+ * other process wait for up to 100 ms.
  */
 import type { Clock } from '../../../base/clock.ts';
 
 /** A rest lasts this many times as long as the work before it. */
 const REST_SHARE = 4;
-/** Shorter work goes on without a rest, since timers are no finer than this. */
+/** Work continues without a rest until it has lasted this long, because timers are too coarse for shorter rests. */
 const MIN_WORK_MILLIS = 2;
-/** Longest rest. A step that would earn a longer rest has mostly waited for a disk or a server, not used the CPU. */
+/** Longest rest. A step that is slow enough to exceed this has mostly waited for a disk or a server, not computed. */
 const LONGEST_REST_MILLIS = 200;
 /** A worker that has served nothing for this long is idle. Rests would then help no client, so there are none. */
 const IDLE_MILLIS = 500;
@@ -39,7 +40,7 @@ export class DutyCycle {
     return !this.#demand.isUrgent() && !this.#isIdle();
   }
 
-  /** Yields the same items. Rests when producing and using them has taken long enough. */
+  /** Yields the same items, with rests in between. Both producing and consuming an item count as work. */
   async *spread<T>(items: AsyncIterable<T>): AsyncGenerator<T, void> {
     let since = this.#clock.now();
     for await (const item of items) {

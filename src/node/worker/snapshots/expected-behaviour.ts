@@ -1,10 +1,11 @@
 /**
- * Verifies a snapshot by behaviour. The worker records what the original state machine does from the snapshot's index
- * on: its state hash, its answers to some queries, and its state hash after further commands. A state machine that is
- * restored from the snapshot must do the same.
+ * Verifies a snapshot by comparing behaviour. The worker records three things about the original state machine: its
+ * state hash at the snapshot's index, its answers to some queries, and its state hash after further commands. A state
+ * machine that is restored from the snapshot must give the same results.
  *
- * If the state machine has no `digest`, a state hash covers only the results of commands. If few commands follow, it
- * then shows little. The queries and a rehearsal, which applies the last commands a second time, make up for that.
+ * If the state machine has no `digest` method, a state hash covers only the results of commands, not the state itself.
+ * Such a hash proves little if few commands follow the snapshot. The queries make up for that, and so does a rehearsal,
+ * in which a copy of the state applies the most recent commands a second time.
  */
 import { crc32 } from 'node:zlib';
 import { pause } from '../../../base/clock.ts';
@@ -35,7 +36,10 @@ export interface ExpectedBehaviour {
   readonly answers: readonly Answered[];
   /** Resolves with a state hash of the live state at a later index. Every call gives the same state hash. */
   later(): Promise<StateHash>;
-  /** Commands that a copy has applied again after `later`, and its state hash then. Null if no copy could do that. */
+  /**
+   * The commands that a copy of the original state applied a second time after the index of `later`, and the state hash
+   * that resulted. Null if there was no such copy, or if the copy crashed.
+   */
   readonly rehearsal: Rehearsal | null;
 }
 
@@ -47,8 +51,8 @@ async function checksumOf(host: MachineHost, query: Uint8Array): Promise<number>
 }
 
 /**
- * Returns the checksum of the answer to each query. Asks each query twice, and leaves it out if the answers differ,
- * because it then depends on more than the state. Stops asking once `isLate` returns true.
+ * Returns the checksum of the answer to each query. Runs each query twice, and leaves the query out if the two answers
+ * differ, because its answer then depends on more than the state. Runs no more queries once `isLate` returns true.
  */
 export async function answersOf(
   host: MachineHost,
@@ -72,8 +76,8 @@ export async function findOtherAnswer(host: MachineHost, answers: readonly Answe
 }
 
 /**
- * Resolves with null if `calls` kill the state machine. Use it for test calls that no client has made: dying of those
- * does not show that a snapshot is faulty.
+ * Resolves with the result of `calls`, or with null if they crash the state machine. Use it for test calls that no
+ * client has made, because a crash in such a call does not show that a snapshot is faulty.
  */
 export const unlessItDies = <T>(calls: Promise<T>): Promise<T | null> =>
   calls.catch((error: unknown) => {
@@ -81,7 +85,10 @@ export const unlessItDies = <T>(calls: Promise<T>): Promise<T | null> =>
     throw error;
   });
 
-/** Describes how a freshly restored copy deviates from `expected`; null if it does not. This uses the copy up. */
+/**
+ * Describes how a freshly restored copy deviates from `expected`, or returns null if it does not. The check applies
+ * commands to the copy, so the copy must be discarded afterwards.
+ */
 export async function findFault(restored: Shadow, expected: ExpectedBehaviour): Promise<string | null> {
   const { stateHash, answers, rehearsal } = expected;
   const { host } = restored;

@@ -21,15 +21,15 @@ import type { Snapshots } from './snapshots.ts';
 const POLL_MILLIS = 1000;
 /** The scribes are asked for the size of their log at least once in this many polls. */
 const POLLS_BETWEEN = 10;
-/** They are asked sooner if this fraction of `snapshotLogBytes` has been committed since they were last asked. */
+/** The scribes are asked sooner if this fraction of `snapshotLogBytes` was committed since they were last asked. */
 const ASK_FRACTION = 1 / 8;
-/** Time for the scribes to repair a damaged snapshot from each other, before a new one is taken. */
+/** How long the scribes get to repair a damaged snapshot from each other's copies, before a new snapshot is taken. */
 const REPAIR_MILLIS = 5000;
-/** The pause after a failure. It doubles with each further one. */
+/** The pause after a failed snapshot. It starts at `min`, and doubles with each further failure. */
 const RETRY_MILLIS = { min: 1000, max: 300_000 };
-/** Writes are slowed once the log has grown, during a snapshot, by this multiple of the size that makes one due. */
+/** While a snapshot is taken, the log may grow by this multiple of the snapshot threshold before writes are slowed. */
 const FREE_GROWTH = 2;
-/** Weight of out-of-line values in that growth. It is low because they have their own flow control for disk space. */
+/** Out-of-line values count toward FREE_GROWTH with this low weight, because they have their own backpressure. */
 const OUT_OF_LINE_WEIGHT = 1 / 16;
 const THROTTLE_MILLIS = 100;
 /** Writes keep at least this fraction of their unthrottled rate, so that clients do not think the leader is dead. */
@@ -37,7 +37,7 @@ const SLOWEST = 1 / 32;
 
 const coveredBy = ({ snapshot }: ScribeStatus): Index => snapshot?.index ?? 0;
 
-/** Returns the index of the newest snapshot that a scribe has, or should have but has lost. */
+/** Returns the index of the newest snapshot that the scribe has had, even if that snapshot is now damaged or lost. */
 const knownTo = (status: ScribeStatus): Index =>
   Math.max(coveredBy(status), status.logStart.index, ...status.objects.damaged.map(({ index }) => index ?? 0));
 
@@ -52,9 +52,9 @@ export class SnapshotScheduler {
   #bytesAtLastPoll = 0;
   /** The last index of the log at the previous poll. */
   #tailBefore: Index = 0;
-  /** Index of the newest known snapshot. Scribes that lack it are ignored when the log after it is measured. */
+  /** Index of the newest known snapshot. Only scribes that have this snapshot are used to measure the log after it. */
   #covered: Index = 0;
-  /** Since when no scribe has had an undamaged copy of that snapshot; null while some scribe has one. */
+  /** The time since which no scribe has had an undamaged copy of the snapshot `#covered`; null if a scribe has one. */
   #lostSince: number | null = null;
   #retry = { at: 0, millis: RETRY_MILLIS.min };
   #isRebuilding = false;
@@ -66,7 +66,7 @@ export class SnapshotScheduler {
     this.#repeated = periodicJob(worker.alarms, failure, POLL_MILLIS, () => this.#poll());
   }
 
-  /** True while some worker rebuilds the state from the log for a due snapshot. Under a heavy load, that takes long. */
+  /** True while some worker rebuilds the state from the log for a due snapshot, which is slow under a heavy load. */
   get isRebuilding(): boolean {
     return this.#isRebuilding;
   }
@@ -96,12 +96,12 @@ export class SnapshotScheduler {
     if (failures === 0 && !(leads && (this.#shouldAskScribes(bound) || this.#lostSince !== null))) return;
     const { snapshotBytes, logBytes, isShortOfSpace } = await this.#pollScribes();
     if (!leads) return;
-    // Writing a snapshot that is larger than the log would cost more than it saves.
+    // Wait until the log is at least as large as the last snapshot. A snapshot would otherwise cost more than it saves.
     const enough = Math.max(bound, snapshotBytes);
     const isLost = this.#lostSince !== null && systemClock.now() - this.#lostSince >= REPAIR_MILLIS;
     const isRebuilt = this.#worker.host.copy === null;
-    // Under a heavy load, take the first snapshot early. Rebuilding is still cheap then, and it reveals the state's
-    // size.
+    // Under a heavy load, take the first snapshot early, while the log is short and a rebuild is cheap. That snapshot
+    // reveals the size of the state. If the state is small, later snapshots can copy it instead of rebuilding it.
     const isFirstDue = isBusy && this.#covered === 0 && isRebuilt && tally.replayBytes >= ASK_FRACTION * bound;
     const isDue =
       logBytes >= enough || isFirstDue || isLost || (isShortOfSpace && this.#worker.driver.applied > this.#covered);
@@ -110,7 +110,7 @@ export class SnapshotScheduler {
       await this.#take(snapshotBytes + logBytes, enough, isBusy && isSmall);
   }
 
-  /** Returns whether this poll should ask the scribes. `bound` is the size of log at which a snapshot is due. */
+  /** Returns whether this poll should ask the scribes. `bound` is the log size at which a snapshot is due. */
   #shouldAskScribes(bound: number): boolean {
     const { committedBytes, core } = this.#worker.driver;
     const isStalled = core.commit < this.#tailBefore; // the disks may be full
@@ -140,8 +140,8 @@ export class SnapshotScheduler {
   }
 
   /**
-   * Takes a due snapshot. `bytes` is about how much a rebuild has to read, and `enough` is the size of log that makes a
-   * snapshot due. With `triesSmall`, it first tries to copy the live state directly.
+   * Takes a due snapshot. `bytes` estimates how much a rebuild has to read, and `enough` is the log size at which a
+   * snapshot is due. With `triesSmall`, it first tries to copy the live state instead of rebuilding it.
    */
   async #take(bytes: number, enough: number, triesSmall: boolean): Promise<void> {
     assert(!this.#isRebuilding, 'the scheduler takes one snapshot at a time');

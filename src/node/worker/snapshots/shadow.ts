@@ -24,11 +24,15 @@ import type { DutyCycle } from './duty-cycle.ts';
 import { restoreBlocks, restoreFrom, type SnapshotSource } from './restore.ts';
 
 /**
- * Maximum size in bytes of the log entries in one `apply` call. A larger batch gets a call of its own. Calls are large
- * because, on a busy host, this low-priority thread waits long for each turn on a processor.
+ * Maximum size in bytes of the log entries in one `apply` call. A larger batch gets a call of its own. The limit is
+ * high so that few calls are needed: the shadow's thread has a low priority, and under load waits long for each turn on
+ * a processor.
  */
 const RUN_BYTES = 256 * 1024;
-/** Number of recent batches that are kept for `lastCommands`, within RUN_BYTES in all. The newest is always kept. */
+/**
+ * The number of recent batches that are kept for `lastCommands`. Fewer are kept if their total size exceeds RUN_BYTES,
+ * but the newest batch is always kept.
+ */
 const LAST_BATCHES = 1000;
 
 interface ShadowOptions {
@@ -37,7 +41,7 @@ interface ShadowOptions {
   readonly duty: DutyCycle;
 }
 
-/** Returns the manifest for a snapshot of a host whose state is at the log position `base`. */
+/** Returns the manifest for a snapshot of a state machine whose state is at the log position `base`. */
 export const describe = ({ machineName, loggedCode }: MachineHost, base: SnapshotBase): Described => ({
   id: base.id,
   timestampMillis: base.timestampMillis,
@@ -54,7 +58,7 @@ export class Shadow {
   #waiting: MachineBatch[] = [];
   #waitingBytes = 0;
   #applying: Promise<unknown> = Promise.resolve();
-  /** The commands of the last batches that the present code has applied. */
+  /** The encoded commands of the most recent batches, for `lastCommands`. A code upgrade clears the list. */
   #sections: Uint8Array[] = [];
   #sectionsBytes = 0;
   /** True once `rehearse` was called. The state then no longer corresponds to any index of the log. */
@@ -113,7 +117,7 @@ export class Shadow {
     await this.#applying;
   }
 
-  /** The last commands that `catchUp` has applied, without their sessions. */
+  /** Returns the last commands that `catchUp` has applied, without their client session headers. */
   lastCommands(): Uint8Array[] {
     const commands: Uint8Array[] = [];
     for (const section of this.#sections) {
@@ -127,7 +131,10 @@ export class Shadow {
     return commands;
   }
 
-  /** Applies commands as if they came next in the log. The copy cannot follow the log afterwards. */
+  /**
+   * Applies commands as if they came next in the log, and resolves with the resulting state hash. The copy cannot
+   * follow the log afterwards.
+   */
   async rehearse(commands: readonly Uint8Array[]): Promise<StateHash> {
     assert(this.#waiting.length === 0, 'a rehearsal begins after all batches that were read are applied');
     this.#hasRehearsed = true;
@@ -149,7 +156,7 @@ export class Shadow {
     this.#sectionsBytes = 0;
   }
 
-  /** Yields the state in blocks. */
+  /** Takes a snapshot of the state, and yields its blocks. */
   blocks(): AsyncGenerator<Uint8Array, void> {
     assert(!this.#hasRehearsed, 'a state with rehearsed commands never becomes a snapshot');
     assert(this.#waiting.length === 0, 'a snapshot of a copy includes all batches that the copy has read');

@@ -1,7 +1,7 @@
 /**
- * A shortcut for snapshots of a small state: copies it straight from the live state machine, the one that serves
- * clients, during a short pause. The usual way rebuilds the state from the log, which applies every command a second
- * time. Under a heavy load, that costs as much as the load itself (decision 0052).
+ * A shortcut for snapshots of a small state. The usual way to take a snapshot rebuilds the state from the log, which
+ * applies every command a second time. Under a heavy load, that costs as much as the load itself. The shortcut instead
+ * pauses the live state machine (the one that serves clients) briefly, and copies its state (decision 0052).
  */
 
 import { pause, systemClock } from '../../../base/clock.ts';
@@ -19,19 +19,26 @@ import { describe } from './shadow.ts';
 export const SMALL_STATE_BYTES = 1024 * 1024;
 /** The live state machine applies no entries while it is copied. The copy is abandoned if it takes longer than this. */
 const MAX_PAUSE_MILLIS = 50;
-/** How long to wait for the commands that verify the snapshot, and how often to look. */
+/**
+ * A snapshot is verified by applying the commands that follow it. `max` is how long to wait for enough such commands,
+ * and `step` is the polling interval.
+ */
 const FOLLOWING_MILLIS = { max: 2000, step: 20 };
 
 export interface Captured extends Pick<ExpectedBehaviour, 'stateHash' | 'answers'> {
   readonly described: Described;
   readonly blocks: readonly Uint8Array[];
-  /** A state hash of the live state, FOLLOWING_BYTES of commands later. Equals `stateHash` if the blocks are reused. */
+  /**
+   * The hash of the live state after FOLLOWING_BYTES of further commands. Equals `stateHash` if `blocks` are reused
+   * from an earlier verified snapshot.
+   */
   readonly later: StateHash;
 }
 
 /**
- * Returns the blocks of the newest verified snapshot if the state has not changed since; otherwise null. Under purely
- * synthetic load, the same blocks can be stored again for the later `index`.
+ * Returns the blocks of the newest verified snapshot if the state has not changed since that snapshot; otherwise null.
+ * This happens under purely synthetic load, which adds entries but leaves the state unchanged. The same blocks can then
+ * be stored again as the snapshot for the later `index`.
  */
 async function verifiedBlocks({ worker }: Copies, code: MachineCode, index: Index): Promise<Uint8Array[] | null> {
   const { options, driver, members, signal } = worker;
@@ -44,19 +51,21 @@ async function verifiedBlocks({ worker }: Copies, code: MachineCode, index: Inde
   return blocks;
 }
 
-/** The newest verified snapshot; null if there is none, or if other code has made it. */
+/** Returns the newest verified snapshot, or null if there is none or it was not made by `code`. */
 async function newestBy({ options, members, signal }: Copies['worker'], code: MachineCode): Promise<Snapshot | null> {
   const snapshot = (await listSnapshots(options.access, members.scribeAddresses, signal))[0]?.snapshot;
   return snapshot?.code != null && isSameCode(snapshot.code, code) ? snapshot : null;
 }
 
 export class SmallState {
-  /** The code that `#survives` last tested, and whether it survived the empty query; null before the first test. */
+  /** The code that `#survives` last tested, and the result of that test; null before the first test. */
   #tried: { readonly code: MachineCode; readonly survives: boolean } | null = null;
 
   /**
-   * Copies the live state, and collects what is needed to verify the copy. Resolves with null if the state is too large
-   * or too slow to copy, if a test query might kill the live state machine, or if too few commands follow to verify it.
+   * Copies the live state, and collects what is needed to verify the copy. Resolves with null if:
+   * - the state is too large or too slow to copy;
+   * - the empty query that is used for verification might kill the live state machine (see `#survives`);
+   * - too few commands follow to verify the copy.
    */
   async capture(copies: Copies): Promise<Captured | null> {
     const { driver, signal } = copies.worker;
@@ -64,7 +73,8 @@ export class SmallState {
     const copied = (await this.#survives(copies, code)) ? await this.#copy(copies, code) : null;
     if (copied === null) return null;
     const { index } = copied.stateHash;
-    // Look for reusable blocks only if the last entries changed nothing. That saves asking the scribes under real load.
+    // Look for reusable blocks only if the last entries changed nothing. Under real load they change the state, so this
+    // check avoids a useless request to the scribes.
     const verified = driver.tally.lastChange < index ? await verifiedBlocks(copies, code, index) : null;
     if (verified !== null) return { ...copied, blocks: verified, later: copied.stateHash };
     const enough = driver.tally.commandBytes + FOLLOWING_BYTES;
@@ -95,8 +105,9 @@ export class SmallState {
   }
 
   /**
-   * Returns whether `code` survives the empty query, which the live state machine is asked during the copy. Tests that
-   * once for each code, on a copy restored from a snapshot. Returns false if the code has made no snapshot yet.
+   * Returns whether a state machine with `code` survives EMPTY_QUERY. `#copy` sends that query to the live state
+   * machine, which must not crash. So this tests the query first, once for each code, on a temporary state machine that
+   * is restored from a snapshot. Returns false if the code has made no snapshot yet.
    */
   async #survives(copies: Copies, code: MachineCode): Promise<boolean> {
     if (this.#tried !== null && isSameCode(this.#tried.code, code)) return this.#tried.survives;

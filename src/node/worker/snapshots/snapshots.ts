@@ -1,13 +1,14 @@
 /**
- * The entry point for taking snapshots. The scribes drop their log for a snapshot, so a faulty snapshot would lose data
- * for good. Each snapshot of a state machine is therefore verified first, in these steps:
+ * The entry point for taking snapshots. The scribes delete the log entries that a snapshot replaces, so a faulty
+ * snapshot would lose data permanently. Each snapshot of a state machine is therefore verified first, in these steps:
  * 1. Rebuild a temporary copy of the state from the last snapshot and the log (copies.ts, shadow.ts).
  * 2. Store that copy's snapshot on a quorum of scribes (take-snapshot.ts, storage.ts).
- * 3. Restore it into a new copy, and check that this behaves like the original (expected-behaviour.ts).
+ * 3. Restore the snapshot into a second copy, and check that both copies behave alike (expected-behaviour.ts).
  * 4. Mark the snapshot as verified on the scribes.
  *
- * scheduler.ts decides when a snapshot is due, and state-recovery.ts restores one when a worker starts. This file runs
- * the attempts one at a time, counts failures, delegates the work to a learner if it can, and lends copies to dry runs.
+ * scheduler.ts decides when a snapshot is due, and state-recovery.ts restores a snapshot when a worker starts. This
+ * file runs the attempts one at a time, counts failures, and delegates the work to a learner if it can. It also
+ * provides temporary copies of the state for dry runs.
  */
 
 import { systemClock } from '../../../base/clock.ts';
@@ -32,7 +33,10 @@ import { SmallState } from './small-state.ts';
 import { SnapshotStorage } from './storage.ts';
 import { SnapshotAttempt } from './take-snapshot.ts';
 
-/** A snapshot stops resting once the log has grown by this fraction of `snapshotLogBytes` while it is being taken. */
+/**
+ * A snapshot normally pauses between its steps. It stops pausing if the log grows by this fraction of
+ * `snapshotLogBytes` while the snapshot is being taken.
+ */
 const URGENT_GROWTH = 1 / 4;
 
 export class Snapshots {
@@ -45,10 +49,14 @@ export class Snapshots {
   #turn: Promise<unknown> = Promise.resolve();
   /** Number of unfinished calls of `urgently`. */
   #urgent = 0;
-  /** The attempt that has not begun yet, if any. New callers share it. A running attempt might miss their writes. */
+  /**
+   * The queued attempt that has not begun yet, if any. New callers share it. They cannot share an attempt that is
+   * already running, because that snapshot might not include their writes.
+   */
   #next: Promise<Snapshot> | null = null;
   /**
-   * The last error, the number of failures in a row, and the index that the attempt was to cover; null after a success.
+   * The last error, the number of consecutive failures, and the log index that the failed snapshot should have covered.
+   * Null after a success.
    */
   #failed: { readonly error: string; readonly count: number; readonly index: Index } | null = null;
 
@@ -83,18 +91,18 @@ export class Snapshots {
     if (this.#guard.isUnconfirmed) await this.#stateHashWriter?.awaitTakeOver();
     const snapshot = await this.#takeNext(queries);
     if (!isUnsure) return snapshot;
-    // No leader confirmed the acknowledged writes, perhaps because the disks were full. The snapshot may have freed
-    // them, so try again.
+    // No leader could confirm that this worker had all acknowledged writes, perhaps because the scribes' disks were
+    // full. The snapshot may have freed disk space, so try again.
     const reason = await catchUp(this.#worker);
     if (reason === null) return await this.#takeNext(queries);
-    const message = `a snapshot up to entry ${snapshot.id.index} was stored, but later writes may have been acknowledged (${reason.message}); take another one when the cluster serves`;
+    const message = `a snapshot up to entry ${snapshot.id.index} was stored, but it may not include all acknowledged writes (${reason.message}); take another snapshot once the cluster has a working leader`;
     throw new ScriptoriumError('NO_LEADER', message, { outcome: 'executed' });
   }
 
   /**
    * Resolves with a new, verified snapshot. A leader delegates the work to another worker if it can, and otherwise
-   * calls `takeHere`. `bytes` is about how much a rebuild has to read, which determines how long the other worker may
-   * take.
+   * calls `takeHere`. `bytes` estimates how much must be read to rebuild the state. It determines the other worker's
+   * time limit.
    */
   async order(bytes: number, takeHere = (): Promise<Snapshot> => this.take()): Promise<Snapshot> {
     this.#check();
@@ -109,8 +117,9 @@ export class Snapshots {
   }
 
   /**
-   * Takes a snapshot by copying the live state, without rebuilding it from the log. For a leader under a heavy load.
-   * Resolves with null if `SmallState` cannot copy the state; the caller then takes the snapshot in the usual way.
+   * Takes a snapshot by copying the live state instead of rebuilding it from the log. A leader under a heavy load uses
+   * this method. Resolves with null if the state cannot be copied, for example because it is too large
+   * (small-state.ts). The caller then takes the snapshot in the usual way.
    */
   takeSmall(): Promise<Snapshot | null> {
     return this.#inTurn(async () => {
@@ -141,8 +150,8 @@ export class Snapshots {
   }
 
   /**
-   * Calls `use` with a temporary copy that the code in `standIn` has rebuilt from the scribes' snapshot and log.
-   * Rejects with `NoCopy` if that copy differs from the live state.
+   * Rebuilds the state from the scribes' snapshot and log, using the new code in `standIn` in place of the old code.
+   * Calls `use` with this temporary copy. Rejects with `NoCopy` if the copy differs from the live state.
    */
   withReplayed<T>(standIn: StandIn, use: (copy: Shadow) => Promise<T>): Promise<T> {
     return this.#forDryRun((copies) => copies.withRebuilt(({ copy }) => use(copy), standIn));
@@ -154,9 +163,9 @@ export class Snapshots {
   }
 
   /**
-   * Runs `work` with copies at full speed. Copies normally have a low priority and rest between steps, which can make
-   * them ten times slower. Use this when a deploy or a stop is waiting. A copy that is already running stops resting
-   * too.
+   * Calls `work`, and lets all copies of the state run at full speed until it ends. Copies normally have a low priority
+   * and pause between steps, which can make them ten times slower. A copy that is already running stops pausing too.
+   * Use this method when a deploy or a shutdown is waiting for the work.
    */
   async urgently<T>(work: () => Promise<T>): Promise<T> {
     this.#urgent++;
@@ -178,7 +187,7 @@ export class Snapshots {
     // Committed entries are missing. An operator must decide which log is right, and a snapshot would preempt that.
     if (driver.core.missingEntry !== null) throw driver.notLeader();
     if (host.canSnapshot) return;
-    const message = `${host.machineName} has no \`snapshot\` and \`restore\`, so its state can only be built from the whole log`;
+    const message = `${host.machineName} cannot take snapshots, because it does not implement \`snapshot\` and \`restore\`; its state can only be rebuilt from the whole log`;
     throw new ScriptoriumError('SNAPSHOT_REFUSED', message);
   }
 
@@ -226,7 +235,8 @@ export class Snapshots {
   }
 
   /**
-   * Runs `work` after all earlier work. Only one copy may exist at a time, since each needs the state's memory again.
+   * Runs `work` after all work that was queued before it. Only one copy may exist at a time, because each copy needs as
+   * much memory as the live state.
    */
   #inTurn<T>(work: () => Promise<T>): Promise<T> {
     const turn = this.#turn.then(() => {
@@ -263,7 +273,10 @@ async function takeEngineSnapshot(
   }
 }
 
-/** Calls `makeCopy`, but rejects when `signal` aborts. On a leader, the copy waits for a commit that may never come. */
+/**
+ * Calls `makeCopy`, but rejects as soon as `signal` aborts. On a leader, `makeCopy` waits for a commit that may never
+ * happen.
+ */
 function copyUnlessAborted(makeCopy: () => Promise<StateCopy>, signal: AbortSignal): Promise<StateCopy> {
   return new Promise((resolve, reject) => {
     const abort = (): void => reject(signal.reason);
@@ -275,11 +288,12 @@ function copyUnlessAborted(makeCopy: () => Promise<StateCopy>, signal: AbortSign
 }
 
 /**
- * A delegate gets ALLOWED_MILLIS, plus the time to read at BYTES_PER_SECOND. Then the leader races it with its own try.
+ * The time limit for a learner's snapshot is ALLOWED_MILLIS, plus the time to read the last snapshot and the log at
+ * BYTES_PER_SECOND. After that, the leader also starts a snapshot itself, and uses whichever finishes first.
  */
 const ALLOWED_MILLIS = 10_000;
 const BYTES_PER_SECOND = 4 * 1024 * 1024;
-/** A worker that lost that race is not asked again for this long. */
+/** If the leader finishes first, it does not ask the slow learner again for this long. */
 const SHUNNED_MILLIS = 600_000;
 const MAX_QUERY_BYTES = 4096;
 

@@ -1,8 +1,10 @@
 /**
  * Loads the state with which a worker starts, normally from the newest verified snapshot on the scribes. If a snapshot
- * cannot be restored, the worker restarts and tries the one before it. The last resort is the log from its first entry,
- * if a scribe still has it. The first scribe to answer may be far behind, so the worker gives up only after enough
- * scribes have confirmed that no newer snapshot exists.
+ * cannot be restored, the worker restarts and tries the next older snapshot. The last resort is to replay the log from
+ * its first entry, if a scribe still has that entry.
+ *
+ * The first scribe to answer may be far behind and offer only an old snapshot. So if that snapshot is unusable, the
+ * worker gives up only after enough scribes have confirmed that no newer snapshot exists.
  */
 
 import { pause, systemClock } from '../../../base/clock.ts';
@@ -24,10 +26,11 @@ import type { StateHost } from '../running-worker.ts';
 import { restoreFrom } from './restore.ts';
 
 /**
- * Interval at which all scribes are probed again. After the first interval, a snapshot need no longer cover `needs`.
+ * Interval at which all scribes are probed again. If no snapshot that reaches `StateRecoveryOptions.needs` is found
+ * within the first interval, that requirement is dropped.
  */
 const AGAIN_MILLIS = 1000;
-/** Errors that lie with this worker or its state machine, so that reading from another scribe would not help. */
+/** Errors that are caused by this worker or its state machine. Reading from another scribe would not help. */
 const OWN_ERRORS: readonly ErrorCode[] = ['STATE_MACHINE_FAILED', 'SNAPSHOT_REFUSED', 'CODE_MISSING', 'CLOSED'];
 
 export interface InitialState {
@@ -58,7 +61,7 @@ interface Restoring {
 
 export class StateRecovery {
   readonly #options: StateRecoveryOptions;
-  /** The scribes that offered nothing to start from. They are ignored until the next round of probes. */
+  /** Scribes for which no usable snapshot or full log was found. They are ignored until the next round of probes. */
   readonly #useless = new Set<PeerKey>();
   #needs: Index;
   #isBusy = false;
@@ -88,7 +91,7 @@ export class StateRecovery {
       );
     if (this.#restoring === null) return null;
     const { snapshot, address, readBytes } = this.#restoring;
-    const read = `${formatBytes(readBytes)} of ${formatBytes(snapshot.bytes)} are read from ${address}`;
+    const read = `${formatBytes(readBytes)} of ${formatBytes(snapshot.bytes)} have been read from ${address}`;
     const message = `this worker is restoring the snapshot up to entry ${snapshot.id.index}: ${read}; wait, or ask another worker`;
     return new ScriptoriumError('NO_LEADER', message);
   }
@@ -100,8 +103,8 @@ export class StateRecovery {
   }
 
   /**
-   * Handles a scribe's reply to a probe, and tries to load the first state. Resolves with null if this reply does not
-   * lead to a state. Rejects with STATE_MACHINE_FAILED if the state machine cannot be restored, with SNAPSHOT_REFUSED
+   * Handles a scribe's reply to a probe, and tries to load the initial state. Resolves with null if no state could be
+   * loaded this time. Rejects with STATE_MACHINE_FAILED if the state machine cannot be restored, with SNAPSHOT_REFUSED
    * if it has no `restore`, and with CODE_MISSING if the snapshot's code cannot run here.
    */
   async heard(
@@ -127,8 +130,9 @@ export class StateRecovery {
   }
 
   /**
-   * Asks a leader on another version of Node.js for a fresh snapshot, so that this worker need not replay its commands.
-   * Asks at most once, and not at all if this worker has restarted to load a particular snapshot.
+   * Asks the leader for a fresh snapshot if the leader runs another major version of Node.js. Replaying the leader's
+   * commands under this worker's version could give different results. Asks at most once, and not at all if this worker
+   * has restarted to load a particular snapshot.
    */
   async #askLeader(address: string): Promise<void> {
     const { access, host, needs } = this.#options;
@@ -150,7 +154,7 @@ export class StateRecovery {
       throw new ScriptoriumError('SNAPSHOT_REFUSED', why);
     }
     const listed = await listSnapshots(access, scribes, this.#ending.signal).catch((error: Error) => {
-      if (logStart > 0) log.warn({ error: error.message }, 'a scribe does not deliver its snapshot');
+      if (logStart > 0) log.warn({ error: error.message }, 'a snapshot could not be fetched from the scribes');
       return [];
     });
     const fitting = listed
@@ -193,11 +197,12 @@ export class StateRecovery {
         if (!(await this.#isSuperseded(snapshot, error))) throw error;
         throw new ScriptoriumError(
           'RANGE_GONE',
-          `there is a newer snapshot than that up to entry ${snapshot.id.index}`,
+          `the snapshot up to entry ${snapshot.id.index} cannot be restored, but a newer snapshot exists`,
         );
       }
-      log.warn({ index: snapshot.id.index, error: error.message }, 'a scribe does not deliver its snapshot');
-      await pause(AGAIN_MILLIS); // then restart: the state machine is partly restored, so only a new one can try again
+      log.warn({ index: snapshot.id.index, error: error.message }, 'a snapshot could not be fetched from the scribes');
+      // The state machine is partly restored and cannot be reused. Throw after a pause, so that the worker restarts.
+      await pause(AGAIN_MILLIS);
       throw error;
     } finally {
       this.#restoring = null;
@@ -205,8 +210,8 @@ export class StateRecovery {
   }
 
   /**
-   * Returns whether a scribe has an untried snapshot that is newer than `failed`. Keeps asking until one is found, or
-   * until the scribes that do not answer are fewer than a quorum, and so cannot hide one.
+   * Returns whether a scribe has an untried snapshot that is newer than `failed`. A verified snapshot is stored on a
+   * quorum. So this keeps asking until it finds one, or until fewer than a quorum of scribes have failed to answer.
    */
   async #isSuperseded(failed: Snapshot, { message }: ScriptoriumError): Promise<boolean> {
     const { access, log, unusable, whereIs } = this.#options;

@@ -1,6 +1,6 @@
 /**
- * Stores the snapshot of one attempt on the scribes. A stored snapshot has no effect until it is marked as verified. If
- * the attempt fails, the snapshot is discarded.
+ * Stores a snapshot on the scribes. One instance serves one attempt to take a snapshot. A stored snapshot has no effect
+ * until it is marked as verified. If the attempt fails, the snapshot is discarded.
  */
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { assert } from '../../../core/assert.ts';
@@ -23,7 +23,7 @@ export class SnapshotStorage {
 
   /**
    * Calls `verify`, which stores and verifies a snapshot, and then marks that snapshot as verified on the scribes. From
-   * then on, the scribes may drop the log that it covers.
+   * then on, the scribes may drop the entries that the snapshot covers.
    */
   static async marking(
     worker: RunningWorker,
@@ -38,10 +38,11 @@ export class SnapshotStorage {
         'the snapshot that was stored is the one marked',
       );
       if (driver.applier.isDiscarded)
-        throw new ScriptoriumError('SNAPSHOT_REFUSED', 'an entry is skipped from now on; take the snapshot again');
+        throw new ScriptoriumError('SNAPSHOT_REFUSED', 'an operator has just skipped an entry; take a new snapshot');
       const { scribes, quorum } = storage.#members;
-      // The snapshot may refer to out-of-line values that exist only in the log, so the scribes must keep those first.
-      // Values from before this worker's start were already kept for the snapshot from which it started.
+      // The snapshot may refer to out-of-line values that exist only in the log. So before the scribes may drop that
+      // log, they must be told to keep those values. The tally knows only the entries since this worker's start.
+      // Earlier values were already kept for the snapshot from which this worker started.
       const { lastOutOfLineEntry } = driver.tally;
       if (lastOutOfLineEntry !== null)
         await withPeers(options.access, scribes, signal, (links) =>
@@ -50,7 +51,7 @@ export class SnapshotStorage {
       await markVerified(options.access, scribes, quorum, snapshot, retentionOf(options), signal);
       return snapshot;
     } catch (error) {
-      signal.throwIfAborted(); // the worker is stopping; the scribes discard an unverified snapshot later by themselves
+      signal.throwIfAborted(); // the worker is stopping; the scribes will discard the unverified snapshot automatically
       if (storage.#stored !== null) await discardSnapshot(options.access, storage.#members.scribes, storage.#stored);
       throw error;
     }

@@ -1,8 +1,10 @@
 /**
- * One attempt at a snapshot of a state machine. It stores the snapshot, records how the original state behaves, and
- * verifies that a copy restored from the snapshot behaves the same. The snapshot normally comes from a copy that was
- * rebuilt from the log, and otherwise from the live state, the one that serves clients. At most one copy exists at a
- * time. The caller (snapshots.ts) lets the scribes drop their log only if the attempt succeeds.
+ * One attempt to take a snapshot of a state machine. The attempt stores the snapshot, records how the original state
+ * behaves, and verifies that a state machine restored from the snapshot behaves the same. The caller (snapshots.ts)
+ * lets the scribes drop old log entries only if the attempt succeeds.
+ *
+ * The snapshot is normally taken from a temporary copy of the state, which is rebuilt from the log. If the rebuild
+ * fails, the snapshot is taken from the live state, which serves clients. At most one copy exists at a time.
  */
 
 import { systemClock } from '../../../base/clock.ts';
@@ -32,8 +34,8 @@ export class SnapshotAttempt {
   #cancelPoll: () => void = () => {};
 
   /**
-   * `queries` are extra queries for the verification, which clients have sent to the worker that asked for the
-   * snapshot.
+   * `queries` are extra queries with which to verify the snapshot. If another worker has requested the snapshot, they
+   * are queries that clients have sent to that worker.
    */
   constructor(copies: Copies, storage: SnapshotStorage, queries: readonly Uint8Array[]) {
     this.#copies = copies;
@@ -42,8 +44,9 @@ export class SnapshotAttempt {
   }
 
   /**
-   * Resolves with a verified snapshot of all that this worker has applied, or of `captured` if that is given. Rejects
-   * with SNAPSHOT_REFUSED if the verification fails.
+   * Resolves with a verified snapshot of all that this worker has applied. If `captured` is given, the snapshot is made
+   * from that ready-made copy of a small state instead (small-state.ts). Rejects with SNAPSHOT_REFUSED if the
+   * verification fails.
    */
   async run(captured?: Captured): Promise<Snapshot> {
     try {
@@ -61,11 +64,12 @@ export class SnapshotAttempt {
       return await this.#copies.withRebuilt((rebuilt) => this.#storeCopy(rebuilt));
     } catch (error) {
       if (!(error instanceof NoCopy)) throw error;
-      // The clients have seen the leader's answers. A learner whose state differs from the log's must not spread it.
+      // If the live state differs from the state rebuilt from the log, only the leader may snapshot its live state,
+      // because clients have seen the answers of that state. A learner's snapshot could spread a wrong state.
       if (error.cause instanceof CopyDiffers && driver.core.role !== 'leader')
         throw new ScriptoriumError(
           'SNAPSHOT_REFUSED',
-          `this worker may have a wrong state: ${error.message}; ask the leader`,
+          `the state of this worker may be wrong: ${error.message}; request the snapshot from the leader`,
         );
       options.log.warn(
         { error: error.message },
@@ -89,7 +93,10 @@ export class SnapshotAttempt {
     return { snapshot, expected: { stateHash, later, answers, rehearsal: after && { commands, after } } };
   }
 
-  /** Stores the live state, which applies no entry meanwhile. It gets only queries that it has survived before. */
+  /**
+   * Stores a snapshot of the live state, and applies no entries while doing so. To record the expected answers, it uses
+   * only queries that the live state has recently answered, because any other query might crash the state machine.
+   */
   async #storeLive(): Promise<Stored> {
     const { live, worker } = this.#copies;
     const { snapshot, ...seen } = await worker.driver.live.whilePaused(async (base) => {
@@ -123,8 +130,9 @@ export class SnapshotAttempt {
   }
 
   /**
-   * Returns the function for `ExpectedBehaviour.later`. The live state is hashed at the first call of that function, or
-   * earlier, as soon as FOLLOWING_BYTES of commands are committed.
+   * Returns the function for `ExpectedBehaviour.later`, which gives a hash of the live state at an index after the
+   * snapshot. The hash is taken once: at the function's first call, or when another FOLLOWING_BYTES of commands have
+   * been committed, whichever comes first.
    */
   #later(): () => Promise<StateHash> {
     const { driver } = this.#copies.worker;

@@ -37,7 +37,7 @@ export interface Segment {
   readonly batches: readonly Batch[];
   /**
    * The ids of all data blobs that these entries commit, and possibly of others. An id is listed even if an earlier
-   * segment lists it too, because a reader may have skipped that segment for an overlapping one from another leader.
+   * segment lists it too. Segments from different leaders can overlap, so a reader may never read that earlier segment.
    */
   readonly dataBlobs: readonly number[];
 }
@@ -54,7 +54,7 @@ export interface SnapshotHead {
   readonly dataBlobs: SnapshotDataBlobs;
 }
 
-/** Returns the first timestamp in `batches` that is not 0, or 0. The first entry of a cluster has no timestamp. */
+/** Returns the first nonzero timestamp in `batches`, or 0 if there is none. A cluster's first entry has timestamp 0. */
 export const firstMillisOf = (batches: readonly Batch[]): number =>
   batches.find(({ timestampMillis }) => timestampMillis > 0)?.timestampMillis ?? 0;
 
@@ -76,7 +76,7 @@ export const nameOfSnapshot = (snapshot: Snapshot): SnapshotName => ({
 });
 
 const META = bytes(u32, MAX_META_BYTES);
-/** A list of data blob ids. Writing also checks the length, so that no object is archived that readers would refuse. */
+/** A list of data blob ids. The encoder checks the length too, so that it never writes a list that readers refuse. */
 const DATA_BLOBS = custom(DATA_BLOB_IDS.read, (writer, ids) => {
   if (ids.length > MAX_DATA_BLOBS) throw badFrame('too many data blobs');
   DATA_BLOB_IDS.write(writer, ids);

@@ -2,13 +2,13 @@
  * The envelope is the outer format of every archive object. It splits the content into blocks of 64 KiB, and protects
  * each block with a checksum, or seals (encrypts and authenticates) it if the archive has a key.
  *
- * The check of a block covers the object's name and the block's number. A range of blocks can therefore be read and
- * checked without the head, and a block in the wrong place fails its check. The last block is always shorter than a
- * full one, so a truncated object is detected too. See also docs/internals/archive-format.md.
+ * The checksum or tag of a block also covers the object's name and the block's number, so a block in the wrong place
+ * fails its check. A range of blocks can be read and checked without the head. The last block is always shorter than a
+ * full one, and may be empty, so a truncated object is detected too. See also docs/internals/archive-format.md.
  *
- *    head:          8 bytes "SARCHIVE"; u32 version = 1; 16 bytes id of the key, or zeros; u32 checksum of these
+ *    head:          8 bytes "SARCHIVE"; u32 version = 1; 16 bytes id of the key, or zeros; u32 checksum of the head
  *    plain block:   the content; u32 checksum
- *    sealed block:  8 bytes nonce; the content by AES-256-GCM; 16 bytes tag
+ *    sealed block:  8 bytes nonce; the content, encrypted with AES-256-GCM; 16 bytes tag
  */
 import { createCipheriv, createDecipheriv } from 'node:crypto';
 import { crc32c } from '../../../base/addon/addon.ts';
@@ -114,11 +114,11 @@ export class Envelope {
     // A reader with a key also refuses unencrypted objects, because anyone with access to the store could forge them.
     const has = keyId === NO_KEY ? 'is not encrypted' : `is encrypted with the key ${keyId}`;
     const given = this.#keyId === NO_KEY ? 'no key was given' : `the key ${this.#keyId} was given`;
-    const remedy = keyId === NO_KEY ? '' : '; name the file of the right key with --archive-key';
+    const remedy = keyId === NO_KEY ? '' : '; pass the matching key file with --archive-key';
     throw new ScriptoriumError('WRONG_KEY', `${this.#name} in the archive ${has}, but ${given}${remedy}`);
   }
 
-  /** Maps a range of the content to the stored range of the blocks that hold it, and the number of the first block. */
+  /** Returns the stored range of the blocks that hold a range of the content, and the first such block's number. */
   locate(offset: number, length: number): { offset: number; length: number; firstBlock: number } {
     const firstBlock = Math.floor(offset / BLOCK_BYTES);
     const start = this.#offsetOf(firstBlock);
@@ -138,7 +138,10 @@ export class Envelope {
     return contents.length === 1 ? contents[0]! : Buffer.concat(contents);
   }
 
-  /** Returns the content of one block, or null if its check fails. `first` begins with the first block of this read. */
+  /**
+   * Returns the content of one block, or null if its check fails. `first` is all stored blocks of the current read.
+   * Only the nonce at its start is used.
+   */
   #open(bytes: Uint8Array, block: number, first: Uint8Array): Uint8Array | null {
     if (this.#secret === null) {
       const content = bytes.subarray(0, -SUM_BYTES);

@@ -14,14 +14,14 @@ export class ArchiveKey {
   /** `text` must be 64 hex digits, as in a key file. Otherwise this throws BAD_OPTION, with `source` in the message. */
   constructor(text: string, source = 'the key') {
     if (!/^[0-9a-f]{64}$/i.test(text.trim()))
-      throw new ScriptoriumError('BAD_OPTION', `${source} is no key of an archive, which is 64 hex digits`);
+      throw new ScriptoriumError('BAD_OPTION', `${source} is not a valid archive key; a key must be 64 hex digits`);
     this.#secret = createSecretKey(text.trim(), 'hex');
     this.id = this.#derive('id', ID_BYTES).toString('hex');
   }
 
   /**
    * Derives the key that encrypts the object `name`. Because each object has its own key, one object cannot be
-   * substituted for another, and a nonce must be unique only among the writes of one object.
+   * substituted for another, and a nonce needs to be unique only among the writes of one object.
    */
   forObject(name: string): Buffer {
     return this.#derive(`object ${name}`, KEY_BYTES);

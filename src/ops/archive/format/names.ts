@@ -9,7 +9,7 @@ export const FOLDERS = {
   snapshots: 'snapshots/',
   parts: 'parts/',
   bundles: 'bundles/',
-  /** The folder's name is part of the archive's format, which calls data blobs "packs". */
+  /** Data blobs are stored under `packs/`. That name is part of the archive's format, and must not change. */
   dataBlobs: 'packs/',
   byIndex: 'by-index/',
   byTime: 'by-time/',
@@ -28,7 +28,7 @@ export interface SnapshotName {
   /** The index and the time of the last entry that the snapshot covers. */
   readonly index: number;
   readonly millis: number;
-  /** The first 16 hex digits of the snapshot's id. Two workers may save the same index as different bytes. */
+  /** The first 16 hex digits of the snapshot's id. They distinguish different snapshots that have the same index. */
   readonly tag: string;
   /** The number of objects, called parts, that hold the snapshot's blocks. */
   readonly parts: number;
@@ -36,11 +36,11 @@ export interface SnapshotName {
 
 const digits = (number: number): string => String(number).padStart(16, '0');
 
-/** Returns a segment's key. The last index leads, so a listing can start at the segment that holds a given entry. */
+/** Returns a segment's key. It begins with the last index, so a listing can start at the segment with a given entry. */
 export const segmentKey = ({ firstIndex, lastIndex, firstMillis, lastMillis }: SegmentName): string =>
   FOLDERS.segments + [lastIndex, firstIndex, lastMillis, firstMillis].map(digits).join('-');
 
-/** Returns the `startAfter` value that makes a listing of `folder` skip the keys whose first number is lower. */
+/** Returns the `startAfter` value that makes a listing of `folder` skip keys whose first number is below `number`. */
 export const before = (folder: string, number: number): string => (number > 0 ? `${folder}${digits(number - 1)}z` : '');
 
 /** Returns `INDEX-TAG`, the text that the keys of a snapshot's head and of its parts have in common. */
@@ -58,14 +58,16 @@ export const lastIn = (name: SegmentName | SnapshotName): number => ('index' in 
 const reversed = (number: number): number => Number.MAX_SAFE_INTEGER - Math.max(0, Math.floor(number));
 
 /**
- * Returns the key of a pointer: an empty object which records that a restore can start from the snapshot at `index`, or
- * for index 0 from the segment with entry 1. A pointer is written after that object and deleted before it.
+ * Returns the key of the pointer (an empty object) which records that a restore can start from the snapshot at `index`.
+ * With index 0, the pointer refers to the segment that holds entry 1 instead. A pointer is written after its target,
+ * and deleted before its target.
  */
 export const startKey = (index: number): string => FOLDERS.byIndex + digits(reversed(index));
 
 /**
- * Returns the keys of a snapshot's two pointers, by index and by time. A store lists only in ascending order, so the
- * numbers are reversed. One request then finds the newest snapshot up to a given index or time.
+ * Returns the keys of a snapshot's two pointers, by index and by time. A store lists keys only in ascending order, so
+ * each number n is written as MAX_SAFE_INTEGER - n, which puts the newest snapshot first. A single request then finds
+ * the newest snapshot up to a given index or time.
  */
 export const pointerKeys = ({ index, millis }: Pick<SnapshotName, 'index' | 'millis'>): string[] => [
   startKey(index),

@@ -1,7 +1,7 @@
 /**
- * Decides from the names in an archive which objects a restore must read: a snapshot, and the segments (pieces of the
- * log) after it. This does no I/O. A plan never stops short of the requested moment. If that moment cannot be restored,
- * the result says why, and which moment can be restored instead.
+ * Decides which objects a restore must read from an archive: a snapshot, and the archive segments after it. It uses
+ * only the names of the objects, and does no I/O. A plan never stops short of the requested moment. If that moment
+ * cannot be restored, the result says why, and which moment can be restored instead.
  */
 import type { SegmentName, SnapshotName } from '../format/names.ts';
 import { coverAfter, endOf, type Hole, holesOf, type Point, type Restorable, spansOf } from './spans.ts';
@@ -9,7 +9,7 @@ import { coverAfter, endOf, type Hole, holesOf, type Point, type Restorable, spa
 /** The moment at which a restore ends: after the entry `index`, or after the last entry not later than `millis`. */
 export type Until = { readonly index: number } | { readonly millis: number };
 
-/** Returns whether a point is at or before `until`. Without `until`, every point is. */
+/** Returns whether a point is at or before `until`. Always true if `until` is undefined. */
 export const isUntil = ({ index, millis }: Point, until: Until | undefined): boolean =>
   until === undefined || ('index' in until ? index <= until.index : millis <= until.millis);
 
@@ -58,8 +58,8 @@ export function planRestore(listing: Restorable, until?: Until): RestorePlan | N
   if (isAtIndex()) return plan;
   const hole = holesOf(listing).find(({ firstIndex }) => firstIndex > last.index);
   if (hole !== undefined) return { kind: 'hole', hole, last };
-  // An entry with the same time might follow the last archived entry. That time is accepted nevertheless, because it is
-  // reported to users as the latest restorable time.
+  // A request for exactly the time of the last archived entry is accepted, although further entries with that time may
+  // not have been archived yet. Users are shown that time as the latest restorable time, so it must work.
   const isAtEnd = until === undefined || ('millis' in until && until.millis === last.millis);
   return isAtEnd ? plan : { kind: 'tooLate', last };
 }

@@ -1,9 +1,9 @@
 /**
  * Decides which objects retention deletes from an archive. prune.ts does the deleting.
  *
- * The decision rests on one snapshot, called the base: the newest snapshot from before the period that must stay
+ * The decision depends on one snapshot, called the base: the newest snapshot from before the period that must stay
  * restorable. Retention deletes only what the base makes unnecessary: older snapshots, the log up to the base, and the
- * data blobs that were dead by then. Bundles are never deleted, because a later deploy may return to any of them.
+ * data blobs that were dead at the base. Bundles are never deleted, because a later deploy may return to any of them.
  */
 import { deadBy } from '../../../wire/data-blob.ts';
 import type { SnapshotDataBlobs } from '../format/contents.ts';
@@ -29,14 +29,16 @@ export interface Base {
   readonly dataBlobs: SnapshotDataBlobs;
 }
 
-/** The most keys that are held in memory and deleted in one step. */
+/** The maximum number of keys that are held in memory and deleted in one step. */
 const STEP_KEYS = 1000;
 
 /**
- * Yields the keys that the base makes unnecessary, in steps that must be deleted in order. An object from which a
- * restore can start (a snapshot, or the segment with entry 1) comes before the objects that such a restore would need.
- * So if deleting stops halfway, every moment that still looks restorable really is. Each folder is listed only about as
- * far as the base.
+ * Yields the keys that the base makes unnecessary, in groups (steps) that must be deleted in order.
+ *
+ * A restore starts from a snapshot, or from the segment with entry 1. Such an object is yielded before the objects that
+ * a restore from it would need. So if the deletion is interrupted, whatever still looks restorable can be restored.
+ *
+ * To save requests, the listing of each folder stops soon after it has passed the base.
  */
 export async function* replacedBy(
   list: List,
@@ -59,7 +61,8 @@ export async function* replacedBy(
   const byIndex = (found: number | null | undefined, otherwise: Verdict): Verdict | null =>
     found == null ? null : found < index ? 'delete' : otherwise;
 
-  // Pointers (empty objects that refer to a snapshot) go first, because a pointer without its snapshot signals a loss.
+  // Delete the pointers (empty objects that refer to a snapshot) first. A pointer without its snapshot would look as if
+  // the snapshot had been lost.
   for (const until of [{ index }, { millis }])
     yield* steps(list(...beforePointersUntil(until)), (key) => byIndex(parsePointerKey(key), 'keep'));
   yield* steps(list(FOLDERS.snapshots), (key) => byIndex(parseSnapshotKey(key)?.index, 'end'));

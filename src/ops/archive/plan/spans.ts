@@ -1,13 +1,14 @@
 /**
- * Computes which ranges of the log an archive can restore, and which entries it lacks. The input is only the names of
- * its snapshots and segments (objects that hold consecutive entries), so this does no I/O and cannot see damage.
+ * Computes which ranges of the log an archive can restore, and which entries are missing. The only input is the names
+ * of its snapshots and segments (objects that hold consecutive entries). This module does no I/O, so it cannot see
+ * damage.
  */
 import type { SegmentName, SnapshotName } from '../format/names.ts';
 
 /** Names of usable objects, in any order. Segments may overlap, because an old and a new leader may both write. */
 export interface Restorable {
   readonly segments: readonly SegmentName[];
-  /** The snapshots whose content is completely listed. */
+  /** The snapshots for which all objects with their content are present. */
   readonly snapshots: readonly SnapshotName[];
 }
 
@@ -17,7 +18,7 @@ export interface Generation extends Restorable {
   readonly start: SnapshotName | null;
   /** The snapshot that ends the generation. Null if the generation reaches the end of the archive. */
   readonly next: SnapshotName | null;
-  /** Snapshots for which an object with some of their content is missing. They do not end a generation. */
+  /** Snapshots for which at least one object is missing. They do not end a generation. */
   readonly incompleteSnapshots: readonly SnapshotName[];
 }
 
@@ -43,7 +44,7 @@ export const endOf = ({ lastIndex, lastMillis }: SegmentName): Point => ({ index
 
 /**
  * Returns a function that works like `coverAfter`, but sorts the segments only once for many calls. Each call must pass
- * a higher index than the previous call reached.
+ * an index beyond the last segment that the previous call yielded.
  */
 function coverer(segments: readonly SegmentName[]): (index: number) => Generator<SegmentName, void> {
   const sorted = segments.toSorted((one, other) => one.firstIndex - other.firstIndex);
@@ -60,7 +61,10 @@ function coverer(segments: readonly SegmentName[]): (index: number) => Generator
   };
 }
 
-/** Returns the fewest segments that hold the entries after `index`, up to the first missing entry. They may overlap. */
+/**
+ * Returns the fewest segments that together hold the entries after `index`, up to the first missing entry. The returned
+ * segments may overlap.
+ */
 export const coverAfter = (segments: readonly SegmentName[], index: number): SegmentName[] => [
   ...coverer(segments)(index),
 ];
@@ -82,7 +86,7 @@ export function spansOf({ segments, snapshots }: Restorable): Span[] {
 
 /**
  * Returns the holes, oldest first. Entries before the first span do not count as a hole, because retention has deleted
- * them or archiving began later. If there are segments but no span, the entries before the first segment do count.
+ * them or archiving began later. If there are segments but no span, the entries before the first segment are a hole.
  */
 export function holesOf(listing: Restorable): Hole[] {
   const spans = spansOf(listing);

@@ -24,7 +24,10 @@ const gone = (what: string): ScriptoriumError => new ScriptoriumError('RANGE_GON
 export class ArchiveRepair {
   readonly #archive: Archive;
   readonly #scribes: StoredHistory;
-  /** Returns the data blobs that the state needs now. Rewritten objects list them even if the archive has lost them. */
+  /**
+   * Returns the ids of the data blobs that the state needs now. A rewritten snapshot or segment must list them, even if
+   * the archive has lost them.
+   */
   readonly #liveDataBlobs: () => readonly number[];
   readonly #signal: AbortSignal;
 
@@ -36,8 +39,8 @@ export class ArchiveRepair {
   }
 
   /**
-   * Rewrites a data blob. `bytes` is the size that the state needs, if known. A shorter copy is refused, because a
-   * scribe that missed the end of a data blob does not know that its copy is incomplete.
+   * Rewrites a data blob. `bytes` is the minimum size that the state needs, if known. A shorter copy is refused,
+   * because a scribe that missed the end of a data blob does not know that its copy is incomplete.
    */
   async dataBlob(id: number, bytes?: number): Promise<void> {
     const parts = await (await this.#scribes.dataBlobReader())(id, bytes === undefined);
@@ -64,8 +67,8 @@ export class ArchiveRepair {
   }
 
   /**
-   * Rewrites a starting point for restores that is no longer listed: the snapshot at `index`. For index 0, rewrites the
-   * log from entry 1 up to the first listed segment, but not beyond the entry `end`.
+   * Rewrites a starting point for restores that has disappeared from the archive: the snapshot at `index`. If `index`
+   * is 0, rewrites the log from entry 1 up to the archive's first remaining segment, but not beyond the entry `end`.
    */
   async start(index: Index, end: Index): Promise<void> {
     if (index === 0) {
@@ -113,8 +116,8 @@ export class ArchiveRepair {
   }
 
   /**
-   * Returns a superset of the data blobs that the states from `index` to `until` need. It consists of the data blobs of
-   * the newest readable snapshot up to `index`, and all later data blobs up to `until`.
+   * Returns a superset of the data blobs that the state needs at any entry from `index` to `until`. It consists of the
+   * data blobs of the newest readable snapshot at or before `index`, and all later data blobs with ids up to `until`.
    */
   async #dataBlobsAt(index: Index, until = index): Promise<SnapshotDataBlobs> {
     const lister = this.#archive.lister(this.#signal);

@@ -22,11 +22,14 @@ import { coverAfter, type Generation, type Hole } from '../plan/spans.ts';
 import { checkedBundle, hasBundle, isFault, orFault } from '../reading.ts';
 import { ArchiveRepair } from './repair.ts';
 
-/** The most faults kept in memory, apart from those of live data blobs. A later pass finds the others again. */
+/**
+ * The maximum number of faults kept in memory. Further faults are discarded, and a later pass finds them again.
+ * A fault in a data blob that the state still needs is always kept.
+ */
 const MAX_FAULTS = 10_000;
 /**
- * An object counts as a fault after this many failed reads while the store answers other requests. This process then
- * probably lacks permission to read the object, or the object is on a bad disk.
+ * An object counts as a fault after this many failed reads while the store answers other requests. The likely cause is
+ * that this process has no permission to read the object, or that the object is on a bad disk.
  */
 const MAX_READS = 5;
 /** The least number of segment names that are listed to check whether a hole has been filled. */
@@ -34,7 +37,7 @@ const MAX_NAMES = 1000;
 
 /** The policy for throttling and retrying the requests of a scrub. */
 export interface Effort {
-  /** Called with the size of each piece that was read. It throttles the scrub by resolving late. */
+  /** Called with the number of bytes that were just read. The scrub awaits the promise, so a delay throttles it. */
   spend(bytes: number): Promise<void>;
   /** Runs a request to the store, and may repeat it until it succeeds. */
   retry<T>(work: () => Promise<T>): Promise<T>;
@@ -51,7 +54,10 @@ interface Item<Content> {
   readonly neededAt: Index;
   /** The id of the data blob, if the item is a data blob. */
   readonly dataBlob?: number;
-  /** Set if a pointer object still refers to the item. Retention deletes pointers first, so it has not deleted this. */
+  /**
+   * Set if a pointer object still refers to the item. Retention deletes a pointer before the item that it refers to. So
+   * if such an item is missing, it was lost, and not deleted by retention.
+   */
   readonly hasPointer?: true;
   read(effort: Effort): Promise<Content>;
   repair(): Promise<void>;
@@ -68,7 +74,10 @@ export interface ScrubberParts {
   readonly archive: Archive;
   readonly scribes: StoredHistory;
   readonly signal: AbortSignal;
-  /** The last entry that this cluster has archived. Later objects are still being written, or are another cluster's. */
+  /**
+   * Returns the index of the last entry that this cluster has archived. Later objects are not scrubbed: they
+   * are still being written, or belong to another cluster.
+   */
   archivedIndex(): Index;
   /**
    * The archived data blobs that the state needs now, by id, each with its size in bytes if known. `pass` skips these
@@ -80,7 +89,10 @@ export interface ScrubberParts {
   repaired(message: string): void;
 }
 
-/** The methods may run concurrently. They reject with STORE_FAILED if the store fails and `Effort` does not retry. */
+/**
+ * Examines and repairs the objects of one archive. The methods may run concurrently. They reject with STORE_FAILED if
+ * the store fails and `Effort` does not retry.
+ */
 export class Scrubber {
   /** The known faults by key, starting with the fault that was examined longest ago. */
   readonly faults = new Map<string, Fault>();
@@ -163,8 +175,8 @@ export class Scrubber {
   }
 
   /**
-   * Finds and repairs lost snapshots and a lost beginning of the log, by the pointer objects that they leave behind.
-   * `pass` cannot see these losses, because in a listing they look like deletions by retention.
+   * Finds and repairs the loss of a snapshot, or of the log's first segment. `pass` cannot see such a loss: in a
+   * listing it looks like a deletion by retention. This method detects it by the pointer object that is left behind.
    */
   async starts(effort: Effort): Promise<void> {
     const { archive, signal, archivedIndex } = this.#parts;
@@ -217,7 +229,8 @@ export class Scrubber {
     await effort.spend(0);
     if (await effort.retry(() => this.#isExpired(item))) return this.#clearFault(item, null);
     let { message } = found;
-    // An object with another encryption key or format, or whose reads just fail, may be intact. Never overwrite it.
+    // Repair only an object that is corrupt or missing. An object that has another encryption key or format, or whose
+    // read request fails, may be intact and must never be overwritten.
     if (found.code === 'CORRUPT' || found.code === 'RANGE_GONE') {
       try {
         await item.repair();
@@ -226,7 +239,7 @@ export class Scrubber {
         return this.#clearFault(item, content);
       } catch (error) {
         this.#parts.signal.throwIfAborted();
-        message += `; it is not repaired: ${(error as Error).message}`;
+        message += `; the repair failed: ${(error as Error).message}`;
       }
     }
     const neededAt = Math.max(item.neededAt, this.faults.get(item.key)?.neededAt ?? 0);
@@ -251,7 +264,10 @@ export class Scrubber {
     return content;
   }
 
-  /** Reads an item. If a request fails, a listing tests whether the whole store is down or only this object fails. */
+  /**
+   * Reads an item. Resolves with its content, or with the error that describes its fault. After a failed read, it lists
+   * some objects to test whether the whole store is down or only this object is unreadable.
+   */
   async #read<Content>(item: Item<Content>, effort: Effort): Promise<Content | ScriptoriumError> {
     const { archive, signal } = this.#parts;
     for (let reads = 1; ; reads++) {
@@ -268,8 +284,9 @@ export class Scrubber {
   }
 
   /**
-   * Returns whether retention, which may run during a scrub, has made an item unnecessary. Retention first deletes the
-   * objects from which a restore can start. So an item is obsolete if it precedes the oldest such object that remains.
+   * Returns whether retention, which may run during a scrub, has made an item unnecessary. A restore starts from a
+   * snapshot or from entry 1, and retention deletes these starting points first. So an item is unnecessary if it
+   * precedes the oldest starting point that remains.
    */
   async #isExpired(item: Item<unknown>): Promise<boolean> {
     if (this.isLive(item) || item.hasPointer) return false;
@@ -313,7 +330,7 @@ export class Scrubber {
     );
   }
 
-  /** Returns whether the segments that are listed now hold all entries of the range. */
+  /** Lists the archive's segments again, and returns whether they contain all entries of the range. */
   async #isCovered({ firstIndex, lastIndex }: Hole): Promise<boolean> {
     const names: SegmentName[] = [];
     for await (const name of this.#parts.archive.lister(this.#parts.signal).segments(firstIndex))
@@ -347,8 +364,8 @@ function* logOf({ start, next, segments }: Generation): Generator<SegmentName | 
     yield name;
     end = Math.max(end, name.lastIndex);
   }
-  // A hole that ends at a snapshot is probably a gap: the scribes dropped the entries before they were archived. A gap
-  // is reported for only one day.
+  // A hole that ends at a snapshot is probably a gap: the scribes dropped the entries before they were archived. Such a
+  // hole is reported only during the first day after the snapshot.
   if (next !== null && end > 0 && end < until)
     yield { firstIndex: end + 1, lastIndex: until, untilMillis: next.millis + DAY_MILLIS };
 }

@@ -3,8 +3,9 @@
  * different store on each host, and credentials and keys may differ too. This matters most with tiering, where the
  * archive may hold the only copy of a data blob.
  *
- * Each learner periodically makes sure that the store has its mark, an empty object named after its incarnation, and
- * tries a read. It reports the result in its status. The leader looks for the learners' marks in its own store.
+ * Each learner writes a mark to its store: an empty object named after the learner's incarnation. It periodically
+ * checks that the mark exists, tries a read, and reports the result in its status. If the leader finds a learner's mark
+ * in its own store, the two workers share that store.
  */
 
 import { periodicJob } from '../../../base/alarms/periodic-job.ts';
@@ -20,7 +21,10 @@ import { keyState, type OwnArchive } from './open.ts';
 import { archiveStats, FAILING_ARCHIVE, UNREACHABLE_ARCHIVE } from './status.ts';
 
 const POLL_MILLIS = 2000;
-/** A problem is reported after this many polls. A new learner needs time to write its mark, and a request may fail. */
+/**
+ * A problem is reported only after this many consecutive polls have found it. A new learner needs time to write its
+ * mark, and a single request may fail by chance.
+ */
 const GRACE_POLLS = 3;
 
 export class ArchiveAccessCheck {
@@ -45,9 +49,9 @@ export class ArchiveAccessCheck {
   }
 
   /**
-   * Resolves with whether every worker that the scribes know of can read the leader's store. Only the leader calls
-   * this. A worker that does not answer counts as unable. Once the result has been false for the grace period, rejects
-   * with STORE_FAILED and the reason.
+   * Resolves with true if every worker that the scribes know of can read the leader's store. The leader calls this
+   * before it lets data blobs become cold. Resolves with false if a worker cannot read the store or does not answer.
+   * Once the result has been false for GRACE_POLLS poll intervals, rejects instead with STORE_FAILED and the reason.
    */
   async check(setting: ArchiveSetting): Promise<boolean> {
     const { scribeStatuses, workerId } = this.#worker;
@@ -61,15 +65,15 @@ export class ArchiveAccessCheck {
     const why =
       names === ''
         ? await this.#describeUnsharedStore(setting, learners)
-        : `it is not known that ${names} can read the archive`;
+        : `read access to the archive is not confirmed for ${names}`;
     this.#failingSince = why === null ? Infinity : Math.min(this.#failingSince, systemClock.now());
     if (systemClock.now() - this.#failingSince < GRACE_POLLS * POLL_MILLIS) return why === null;
     throw new ScriptoriumError('STORE_FAILED', `no data blob leaves the scribes: ${why}`);
   }
 
   /**
-   * Reacts to a change of role or configuration. A new learner tests the store at once, because scribes with full disks
-   * cannot delete cold data blobs until it has.
+   * Reacts to a change of role or configuration. A new learner tests the store immediately. Until that test succeeds,
+   * no data blob can become cold, so scribes with full disks cannot free space by deleting data blobs.
    */
   changed(): void {
     const url = this.#worker.isLeader() ? undefined : this.#worker.configuration().archive?.url;
@@ -94,9 +98,9 @@ export class ArchiveAccessCheck {
       if (!(await this.#open(setting).has(markKey(incarnation), this.#worker.signal))) withoutMark.push(workerId);
     if (withoutMark.length === 0) return null;
     const [other, remedy] = setting.url.startsWith('/')
-      ? ['folder', 'mount one share on all workers, or use s3://']
+      ? ['folder', 'mount the same shared folder on all workers, or use an s3:// URL']
       : ['bucket', 'give all workers the same endpoint'];
-    return `${setting.url} is another ${other} for ${withoutMark.join(', ')}; ${remedy}`;
+    return `${setting.url} refers to another ${other} on ${withoutMark.join(', ')} than on the leader; ${remedy}`;
   }
 
   async #poll(): Promise<void> {
@@ -106,7 +110,8 @@ export class ArchiveAccessCheck {
     const mayOpen = setting !== undefined && keyState(setting, this.#own) !== 'missing';
     let why: string | null = null;
     if (mayOpen && leads) {
-      // A learner that cannot reach the store raises its own alarm. If the leader cannot, its uploader reports that.
+      // Compare only learners that can reach a store, because the others raise their own alarm. Ignore errors here,
+      // because the uploader reports it if the leader cannot reach the store.
       const reachable = (await this.#learners()).filter((peer) => archiveStats(peer)?.isReachable);
       why = await this.#describeUnsharedStore(setting, reachable).catch(() => null);
     } else if (mayOpen)
@@ -118,10 +123,10 @@ export class ArchiveAccessCheck {
     this.#failedPolls = why === null ? 0 : this.#failedPolls + 1;
     const { alarms } = this.#worker;
     const hasLasted = this.#failedPolls >= GRACE_POLLS;
-    if (hasLasted && leads) alarms.raise(FAILING_ARCHIVE, 'the workers do not share one store', { cause: why });
+    if (hasLasted && leads) alarms.raise(FAILING_ARCHIVE, 'the workers use different archive stores', { cause: why });
     else alarms.clear(FAILING_ARCHIVE);
     if (hasLasted && !leads)
-      alarms.raise(UNREACHABLE_ARCHIVE, 'the worker cannot use the store of the archive', { cause: why });
+      alarms.raise(UNREACHABLE_ARCHIVE, 'the worker cannot use the archive store', { cause: why });
     else alarms.clear(UNREACHABLE_ARCHIVE);
   }
 

@@ -2,8 +2,8 @@
  * The built-in service `archive`, which runs in every worker and is the entry point of this folder.
  *
  * The cluster's configuration in the log says which archive to use. If the cluster has never had an archive, the leader
- * writes the one from its own options there. On every worker, the service also reads cold data blobs from the archive
- * for other services, and tests access to the store (access-check.ts).
+ * adds the archive from its own options to the configuration. On every worker, the service also reads cold data blobs
+ * from the archive for other services, and tests access to the store (access-check.ts).
  *
  * While the worker leads, the service runs an uploader (uploader.ts), which works as follows:
  * 1. It finds where the archive ends (end.ts), and takes the writer lock (writer-lock.ts).
@@ -36,7 +36,7 @@ import { isLockedBy } from './writer-lock.ts';
 const RETRY_MILLIS = 250;
 /** For this long after a start, a missing archive raises no alarm, since the first leader has yet to configure it. */
 const CONFIGURING_MILLIS = 10_000;
-/** How long a planned stop waits for the last upload. It allows for a new leader's wait for the writer lock. */
+/** How long a planned stop waits for the last upload. A new leader may first have to wait for the writer lock. */
 const FLUSH_MILLIS = 4000;
 /**
  * A suspect is a data blob that this worker has found damaged or missing in the archive. The status lists at most
@@ -44,7 +44,10 @@ const FLUSH_MILLIS = 4000;
  */
 const SUSPECTS = { count: 32, millis: 15_000 };
 
-/** Returns the factory of the service. Reads the key file once, for all incarnations. Rejects with BAD_OPTION. */
+/**
+ * Returns the factory of the service. The file with the encryption key is read once, here, and not for each incarnation
+ * of the worker. Rejects with BAD_OPTION.
+ */
 export async function archiverWith(options: ArchiveOptions): Promise<BuiltInServiceFactory> {
   const own = await readArchiveOptions(options);
   return (worker) => new Archiver(worker, own);
@@ -131,8 +134,8 @@ class Archiver implements BuiltInService {
 
   batchCommitted(batch: Batch): void {
     this.#uploader?.committed(batch);
-    // A leader may change the configuration only after its first no-op and any earlier change are committed. So this is
-    // the moment to retry a change that was refused.
+    // A leader may change the configuration only after its first no-op and any earlier change are committed. So when
+    // either kind of batch commits, retry adding the archive to the configuration, in case that was refused.
     if (batch.kind === 'configuration' || batch.kind === 'noop') systemClock.afterThis(() => this.changed());
   }
 
@@ -151,7 +154,7 @@ class Archiver implements BuiltInService {
           if (id <= coldThrough || (await isLockedBy(archive, this.#worker.leaderIncarnation()))) return bytes;
           throw new ScriptoriumError(
             'STORE_FAILED',
-            'the leader does not write there, so the data blob may be of another history',
+            "the leader does not hold the archive's writer lock, so the data blob may belong to a copy of the cluster",
           );
         } catch (error) {
           if (isFault(error)) this.#suspect(id);
@@ -174,14 +177,15 @@ class Archiver implements BuiltInService {
   }
 
   /**
-   * Starts or stops copying cold data blobs from the archive back to the scribes, for a read-only leader. Such a leader
-   * belongs to a copy of a cluster, which needs these data blobs before it can turn off the original's archive.
+   * Starts or stops copying cold data blobs from the archive back to the scribes, on a leader with `readOnly` set. That
+   * option is for a cluster that was started from a copy of another cluster's disks, and so still refers to the
+   * original's archive. The copy must have all data blobs on its own scribes before it can stop using that archive.
    */
   #bringDataBlobsBack(isWanted: boolean): void {
     const worker = this.#worker;
     const { archive: setting } = this.#worker.configuration();
     if (!isWanted || setting === undefined || keyState(setting, this.#own) === 'missing') {
-      this.#bringingBack?.ending.abort(new ScriptoriumError('CLOSED', 'this worker brings no more data blobs back'));
+      this.#bringingBack?.ending.abort(new ScriptoriumError('CLOSED', 'the worker has stopped fetching data blobs'));
       this.#bringingBack = null;
     } else if (this.#bringingBack === null) {
       const ending = new AbortController();
@@ -218,7 +222,7 @@ class Archiver implements BuiltInService {
     const { clusterId, configuration, signal } = this.#worker;
     signal.throwIfAborted();
     if (!keepsStore(configuration(), setting))
-      throw new ScriptoriumError('CHANGE_REFUSED', 'the cluster has another archive now');
+      throw new ScriptoriumError('CHANGE_REFUSED', 'the cluster now uses a different archive');
     this.#closeIfStale();
     this.#opened ??= { setting, archive: openArchive(setting, clusterId, this.#own) };
     return this.#opened.archive;
@@ -243,7 +247,7 @@ class Archiver implements BuiltInService {
     this.#cancelRetry();
     try {
       await changeConfiguration({ kind: 'archive', archive: wanted });
-      logger.info({ url: wanted.url }, 'the cluster has an archive now');
+      logger.info({ url: wanted.url }, "added the archive to the cluster's configuration");
     } catch (error) {
       this.#refusal = error instanceof Error ? error.message : String(error);
       if (!signal.aborted) this.#cancelRetry = systemClock.setTimer(RETRY_MILLIS, () => this.changed());

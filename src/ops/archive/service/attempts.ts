@@ -43,7 +43,10 @@ export function sleep(millis: number, signal: AbortSignal): Promise<void> {
   });
 }
 
-/** Tracks which jobs fail. An outage of the store fails many at once, so they share one alarm, with the text `what`. */
+/**
+ * Tracks which jobs are failing. An outage of the store makes many jobs fail together, so they share one alarm. `what`
+ * is the message of that alarm.
+ */
 export class Attempts {
   readonly #alarms: Alarms;
   readonly #what: string;
@@ -58,7 +61,10 @@ export class Attempts {
     return this.#errors.size > 0;
   }
 
-  /** Clears all failures when the jobs restart. Otherwise a job that has nothing left to do would stay failed. */
+  /**
+   * Clears all failures. Call it when the jobs restart. A failure is otherwise cleared only by a successful attempt,
+   * and a restarted job that has nothing left to do makes no attempt.
+   */
   forget(): void {
     this.#errors.clear();
     this.#report();

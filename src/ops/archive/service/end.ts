@@ -1,6 +1,6 @@
 /**
  * Finds where an archive ends, so that a new leader knows where to continue uploading. Also finds the archive's recent
- * gaps, for the status. In this file a segment is an archive object that holds consecutive log entries.
+ * gaps, which the status reports. In this file a segment is an archive object that holds consecutive log entries.
  */
 
 import { isScriptoriumError } from '../../../base/errors.ts';
@@ -23,11 +23,11 @@ export interface End {
   readonly id: EntryId;
   /** The newest snapshot that is complete and has a readable manifest, or null. */
   readonly snapshot: SnapshotName | null;
-  /** The time of that snapshot, or without one, of the first archived entry. Null if the archive is empty. */
+  /** The time of `snapshot`. If that is null, the time of the first archived entry. Null if the archive is empty. */
   readonly startMillis: number | null;
   /** The ids of the archived data blobs that the snapshot or later entries may need. */
   readonly dataBlobs: readonly number[];
-  /** The keys of the first and the last object that a restore to the end reads. Null if nothing can be restored. */
+  /** The keys of the first and the last object needed to restore up to `id`. Null if nothing can be restored. */
   readonly keys: { readonly first: string; readonly last: string } | null;
 }
 
@@ -41,8 +41,8 @@ export async function findEnd(archive: Archive, known: Index, signal: AbortSigna
   const base = await newestSnapshot(archive, signal);
   const first = base?.name ?? (await firstOf(lister.segments()));
   const baseIndex = base?.name.index ?? 0;
-  // Trust `known` only if a restore has an object to start from. The store may have been emptied since, or the earlier
-  // leader may have written to a folder that this worker cannot see.
+  // Trust `known` only if the archive has a starting point for a restore: a snapshot, or a segment with entry 1. The
+  // store may have been emptied, or the earlier leader may have written to a folder that this worker cannot see.
   const mayTrust = known - 1 > baseIndex && first !== undefined && ('index' in first || first.firstIndex === 1);
   const log =
     (mayTrust ? await logAfter(archive, known - 1, signal) : null) ?? (await logAfter(archive, baseIndex, signal));
@@ -71,7 +71,10 @@ async function newestSnapshot(
   return null;
 }
 
-/** Follows the segments after `index` until an entry is missing. Returns the last readable one, and its last entry. */
+/**
+ * Follows the segments after `index` until an entry is missing. Returns the last readable segment and the id of its
+ * last entry, or null if there is no such segment.
+ */
 async function logAfter(
   archive: Archive,
   index: Index,

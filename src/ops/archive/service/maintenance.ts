@@ -1,12 +1,12 @@
 /**
  * The leader's background work on objects that are already archived:
  * - It scrubs the archive at a limited rate: it reads objects back, and repairs them from the scribes (../scrub).
- * - If an object cannot be repaired, it orders a new snapshot, so that the latest state can be restored without it.
+ * - If an object cannot be repaired, it requests a new snapshot, so that a restore of the latest state no longer needs
+ *   that object.
  * - It moves cold data blobs between the scribes and the archive (tiering.ts).
  *
- * A fault is a damaged or missing object that could not be repaired. Faults are kept only in memory, and the next
- * leader finds them again. A data blob is live while the state needs it, and the catalog is the list of live data
- * blobs.
+ * A fault is a damaged or missing object that could not be repaired. Faults are kept only in memory, so the next leader
+ * has to find them again. A data blob is live while the state needs it, and the catalog is the list of live data blobs.
  */
 
 import { systemClock } from '../../../base/clock.ts';
@@ -25,15 +25,15 @@ const KIBIBYTE = 1024;
 /** The read rate of each scrubbing job. A request counts as at least `minBytes`, which also limits the request rate. */
 const BUDGET = { bytesPerMilli: (512 * KIBIBYTE) / 1000, minBytes: 256 * KIBIBYTE, burstMillis: 30_000 };
 /**
- * The rest between two scrubbing passes. It grows by `share` of the time since the last repair, new fault or election.
- * Faults tend to come in groups, so scrubbing is most frequent just after one.
+ * The pause between two scrubbing passes: `minMillis + share * calm`, up to `maxMillis`. `calm` is the time since the
+ * last repair, new fault or election. Faults tend to come in groups, so scrubbing is most frequent just after a fault.
  */
 const REST = { share: 0.1, minMillis: 5000, maxMillis: 6 * 3_600_000 };
-/** The polling intervals: `tiering` for the scribes' disk space while tiering is in use, `other` for all else. */
+/** Polling intervals: `tiering` for the scribes' disk space while tiering is in use, `other` for everything else. */
 const POLL_MILLIS = { tiering: 250, other: 5000 };
-/** The least time between two snapshots that are ordered because of faults. Snapshots are expensive. */
+/** The minimum time between two snapshots that are requested because of faults. Snapshots are expensive. */
 const ORDER_MILLIS = 30_000;
-/** If at least this many live data blobs are missing, a listing is enough to show that they are back. */
+/** If at least this many live data blobs are missing, `#forgetReturned` trusts a listing that shows them again. */
 const MANY_DATA_BLOBS = 16;
 const VERIFICATION = { tries: 8, pauseMillis: 1000 };
 
@@ -53,14 +53,17 @@ export class ArchiveMaintenance {
   readonly #scrubber: Scrubber;
   /** The live data blobs that the archive should have, by id, each with its size in bytes if known. */
   #archived = new Map<number, number | undefined>();
-  /** The closed data blobs of an earlier catalog. They count as archived once the log is archived up to `index`. */
+  /**
+   * The live data blobs that were complete (no longer open for writing) at the commit index `index`. They are added to
+   * `#archived` once the log is archived up to that index.
+   */
   #awaited: { readonly index: Index; readonly ids: ReadonlySet<number> } | null = null;
   /** The ids of the live data blobs of which neither the archive nor any scribe has a good copy. */
   #lost: readonly number[] = [];
   #repaired = 0;
-  /** The clock time of the last repair or newly failed data blob, or else of the start. */
+  /** The clock time of the last repair or of the last new fault of a data blob. Initially the time of construction. */
   #calmSince = systemClock.now();
-  /** The earliest clock time at which another snapshot may be ordered. */
+  /** The earliest clock time at which another snapshot may be requested. */
   #orderAt = 0;
   /** The earliest clock time at which the scribes' data blobs are listed again, unless a scribe is short of space. */
   #listAt = 0;
@@ -68,7 +71,7 @@ export class ArchiveMaintenance {
   constructor(parts: MaintenanceParts) {
     const { worker } = parts;
     this.#parts = parts;
-    this.#attempts = new Attempts(worker.alarms.until(parts.signal), 'the maintenance of the archive fails');
+    this.#attempts = new Attempts(worker.alarms.until(parts.signal), 'the maintenance of the archive is failing');
     this.#scrubber = new Scrubber({
       ...parts,
       liveDataBlobs: () => this.#archived,
@@ -76,7 +79,7 @@ export class ArchiveMaintenance {
       repaired: (was) => {
         this.#repaired++;
         this.#calmSince = systemClock.now();
-        worker.logger.warn({ was }, 'an object of the archive was written again from the scribes');
+        worker.logger.warn({ was }, 'repaired an object of the archive with data from the scribes');
       },
     });
     // The three jobs run concurrently, so that checking the newest objects never waits behind years of history.
@@ -147,8 +150,8 @@ export class ArchiveMaintenance {
 
   /**
    * Rewrites one lost segment of the log, provided that the segment before it still exists. Resolves with whether the
-   * segment is back. The alternative is to upload everything after the loss again. That would leave a gap if the
-   * scribes have meanwhile deleted data blobs that those entries need.
+   * segment is back. If it is not, the uploader uploads everything after the loss again. That is worse, because it
+   * leaves a gap if the scribes have since deleted data blobs that those entries need.
    */
   async repairAlone(key: string): Promise<boolean> {
     const { archive, signal } = this.#parts;
@@ -162,7 +165,8 @@ export class ArchiveMaintenance {
 
   /**
    * Verifies that the archive has good copies of these data blobs, for `ColdTier.verify`. It retries for a few seconds,
-   * because data blobs may be moving, and a new leader must first get answers from the store and the other workers.
+   * because tiering may be moving the data blobs. A new leader also needs time to get answers from the store and from
+   * the other workers.
    */
   async verify(ids: readonly number[]): Promise<void> {
     const { worker, scribes, signal } = this.#parts;
@@ -192,12 +196,15 @@ export class ArchiveMaintenance {
     return ids.filter((id) => (listed.get(id) ?? 0) < (sizes?.get(id) ?? 1));
   }
 
-  /** Reads all live data blobs. The start is arbitrary, so all get read even if no leader lasts for a whole pass. */
+  /**
+   * Reads all live data blobs. Each pass starts at an arbitrary data blob and wraps around, so that every data blob is
+   * eventually read even if no leader lasts for a whole pass.
+   */
   async #scrubDataBlobs(effort: Effort): Promise<void> {
     await this.#readCatalog();
     const ids = [...this.#archived.keys()];
     const first = systemClock.wallMillis() % Math.max(1, ids.length);
-    // Missing data blobs are repaired without throttling, because each has one copy too few until then.
+    // Missing data blobs are repaired without throttling, because each has one copy too few until it is repaired.
     for (const id of await effort.retry(() => this.#absentOrShort(ids))) await this.#examineNew(id);
     for (const id of [...ids.slice(first), ...ids.slice(0, first)])
       if (this.#archived.has(id)) await this.#scrubber.dataBlob(id, effort);
@@ -228,7 +235,7 @@ export class ArchiveMaintenance {
     if ((await this.#scrubber.dataBlob(id)) === null) this.#calmSince = systemClock.now();
   }
 
-  /** Examines data blobs that workers failed to read, retries known faults, and orders a snapshot if that helps. */
+  /** Examines data blobs that workers failed to read, retries known faults, and requests a snapshot if that helps. */
   async #followUp(effort: Effort): Promise<void> {
     const { worker, scribes, suspects, snapshotIndex } = this.#parts;
     const scrubber = this.#scrubber;
@@ -257,8 +264,9 @@ export class ArchiveMaintenance {
   }
 
   /**
-   * Clears the faults of missing data blobs that are listed again, without reading them. When a network share is
-   * mounted again, all data blobs return at once. Reading them could take weeks, and is left to the regular pass.
+   * Clears the faults of missing data blobs that the store lists again, without reading them. This matters when the
+   * archive is on a network share that was unmounted: once it is mounted again, all data blobs return together. Reading
+   * them all could take weeks, and is left to the regular scrubbing pass.
    */
   async #forgetReturned({ spend }: Effort): Promise<void> {
     const { faults } = this.#scrubber;
@@ -271,7 +279,10 @@ export class ArchiveMaintenance {
     await spend((BUDGET.minBytes * ids.length) / 1000);
   }
 
-  /** Runs a round of tiering if the scribes' statuses suggest a need. A round fetches long lists from every scribe. */
+  /**
+   * Runs a round of tiering, but only if the scribes' statuses suggest that one is needed. A round is expensive,
+   * because it fetches a long list of data blobs from every scribe.
+   */
   async #moveDataBlobs(): Promise<void> {
     const { worker, scribes } = this.#parts;
     const disks = (await worker.scribeStatuses()).map(({ dataBlobs }) => dataBlobs);
@@ -289,7 +300,8 @@ export class ArchiveMaintenance {
 
   /**
    * Adds the data blobs that are already in the store to `#archived`, even if their log entries are not archived yet.
-   * The log may be waiting for a snapshot, and the snapshot for the disk space that evicting these data blobs frees.
+   * This avoids a deadlock on a full disk. Archiving the log may have to wait for a snapshot. The snapshot needs disk
+   * space, and the scribes can free that space only by deleting data blobs that count as archived.
    */
   async #noteUploaded({ live, open, sizes }: LiveDataBlobs): Promise<void> {
     const { archive, signal } = this.#parts;
@@ -299,7 +311,10 @@ export class ArchiveMaintenance {
     }
   }
 
-  /** Fetches the catalog from a state that has reached `index`, and updates `#archived`. Null means no catalog. */
+  /**
+   * Fetches the catalog from a state that has reached `index`, and updates `#archived`. Resolves with null if the
+   * worker has no catalog.
+   */
   async #readCatalog(index = this.#parts.archivedIndex()): Promise<LiveDataBlobs | null> {
     const { worker, archivedIndex } = this.#parts;
     const catalog = await worker.liveDataBlobs(index);
@@ -321,7 +336,7 @@ export class ArchiveMaintenance {
     this.#repeat(job, rest, () => pass(effort));
   }
 
-  /** Runs `work` again and again, resting before each run, until the signal is aborted. */
+  /** Runs `work` repeatedly, with a pause of `restMillis` before each run, until the signal is aborted. */
   #repeat(job: Job, restMillis: () => number, work: () => Promise<void>): void {
     const attempts = this.#attempts;
     const { signal } = this.#parts;

@@ -1,6 +1,6 @@
 /**
- * Reads a worker's archive options, and opens the archive that the cluster's configuration names. A worker that lacks
- * the right encryption key must never open an encrypted archive.
+ * Reads a worker's archive options, and opens the archive that is specified in the cluster's configuration. An
+ * encrypted archive is opened only if the worker has the right key.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -34,8 +34,8 @@ export interface ArchiveOptions {
    */
   readonly retentionDays?: number | undefined;
   /**
-   * Lets a scribe that is short of space delete old records of named logs once they are archived. The archive may then
-   * hold the only copy of those records. This setting is written into the log together with `url`.
+   * Lets a scribe that is low on disk space delete old records of named logs once they are archived. The archive may
+   * then hold the only copy of those records. This setting is written into the log together with `url`.
    * @defaultValue false: the archive is only a backup
    */
   readonly tiering?: boolean | undefined;
@@ -64,13 +64,14 @@ export async function readArchiveOptions({
   readOnly: isReadOnly = false,
 }: ArchiveOptions = {}): Promise<OwnArchive> {
   if (url === undefined && retentionDays !== undefined)
-    throw new ScriptoriumError('BAD_OPTION', "the archive's days of retention need its URL");
-  if (url === undefined && tiering) throw new ScriptoriumError('BAD_OPTION', "tiering needs the archive's URL");
+    throw new ScriptoriumError('BAD_OPTION', "to set the archive's retention, you must also specify its URL");
+  if (url === undefined && tiering)
+    throw new ScriptoriumError('BAD_OPTION', "to enable tiering, you must also specify the archive's URL");
   const key = keyFile === undefined ? null : await readKeyFile(keyFile);
   if (url === undefined) return { wanted: null, key, isReadOnly };
   const checked = checkStoreUrl(url);
   if (Buffer.byteLength(checked) > MAX_URL_BYTES)
-    throw new ScriptoriumError('BAD_OPTION', `the archive's URL has more than ${MAX_URL_BYTES} bytes`);
+    throw new ScriptoriumError('BAD_OPTION', `the archive's URL must be at most ${MAX_URL_BYTES} bytes long`);
   await checkSdkFor(checked);
   const wanted = {
     url: checked,
@@ -92,7 +93,7 @@ const forbid: Guard = () =>
 
 /**
  * Opens the archive without any I/O. The caller must close it. Throws WRONG_KEY if the archive is encrypted with a key
- * that this worker lacks.
+ * that this worker does not have.
  */
 export function openArchive(
   setting: ArchiveSetting,
@@ -108,6 +109,6 @@ export function openArchive(
       state === 'fits' ? ownArchive.key : null,
       ownArchive.isReadOnly ? forbid : guard,
     );
-  const message = `the archive is encrypted with the key ${setting.keyId}; start this worker with it (--archive-key)`;
+  const message = `the archive is encrypted with the key ${setting.keyId}; give it to this worker with --archive-key`;
   throw new ScriptoriumError('WRONG_KEY', message);
 }

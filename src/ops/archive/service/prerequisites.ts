@@ -1,10 +1,11 @@
 /**
  * Uploads the data blobs and bundles that a snapshot or a segment (an archive object with consecutive log entries)
- * refers to. The uploader awaits this before it writes the segment or snapshot, so every listed object can be restored.
+ * refers to. The uploader writes the segment or snapshot only afterwards, so everything in the archive can be restored.
  *
  * The hard part is to know which data blobs are needed, because only the state machine understands the commands. The
- * leader can ask it for a catalog of the data blobs that are live (needed now) or open (still growing, or not yet
- * committed by a command). All other data blobs are dead. `DataBlobTable` derives a safe answer from such catalogs.
+ * leader can ask the state machine for a catalog of the data blobs that are live (needed now) or open (still growing,
+ * or not yet committed by a command). All other data blobs are dead. A catalog describes only the present, so
+ * `DataBlobTable` derives from successive catalogs which data blobs an earlier entry may need.
  */
 
 import { pause } from '../../../base/clock.ts';
@@ -28,7 +29,10 @@ export interface PrerequisiteParts {
   readonly archive: Archive;
   readonly scribes: StoredHistory;
   readonly signal: AbortSignal;
-  /** Returns an index such that each data blob that was dead by then is either archived or not needed. */
+  /**
+   * Returns the index up to which archiving is complete. Each data blob that was dead at that index is either archived
+   * or not needed.
+   */
   since(): Index;
 }
 
@@ -38,7 +42,9 @@ export class Prerequisites {
   readonly #bundles = new Set<string>();
   /** The ids of the archived data blobs that a later segment or snapshot may still need. */
   readonly #dataBlobs: Set<number>;
-  /** The ids in `#dataBlobs` that are known only from a listing. A crash may have truncated these objects. */
+  /**
+   * The ids in `#dataBlobs` that were seen in a listing of the store, but never read. A crash may have truncated them.
+   */
   readonly #unread: Set<number>;
   #learning: Promise<unknown> = Promise.resolve();
 
@@ -68,7 +74,8 @@ export class Prerequisites {
   /** Uploads what a snapshot needs. Resolves with the list of data blobs to store with the snapshot. */
   async ofSnapshot({ id: { index }, code }: Snapshot): Promise<SnapshotDataBlobs> {
     if (code !== null) await this.#putBundle(code);
-    // The snapshot may refer to a data blob that is still growing. Wait until it is closed, since objects never change.
+    // The snapshot may refer to a data blob that is still growing. An archived object cannot be changed later, so wait
+    // until the data blob is closed.
     for (await this.#learn(index, index); this.#table.isOpenAt(index); await this.#learn(index, index)) {
       await pause(OPEN_DATA_BLOB_MILLIS);
       this.#parts.signal.throwIfAborted();
@@ -84,8 +91,9 @@ export class Prerequisites {
   }
 
   /**
-   * Updates the table with the data blobs that were committed up to `index`. Calls run one at a time. No code upgrade
-   * may lie between the entry `upgradedAt` and `index`, because the running code decides whether data blobs are used.
+   * Updates the table with the data blobs that were committed up to `index`. Calls run one at a time. The answer must
+   * come from the code that is in force at `index`, so the call first waits until the entry `upgradedAt` is applied.
+   * There must be no code upgrade between `upgradedAt` and `index`.
    */
   #learn(upgradedAt: Index, index: Index): Promise<void> {
     const { worker, scribes, since } = this.#parts;
@@ -106,7 +114,8 @@ export class Prerequisites {
   /** Uploads the data blobs that the archive lacks. Settles only after all uploads end, so retries do not pile up. */
   async #putDataBlobs(ids: readonly number[]): Promise<void> {
     const { worker, archive, scribes, signal } = this.#parts;
-    // Skip cold data blobs. The scrubber repairs them, and a lost one must not stop the log from being archived.
+    // Skip cold data blobs, which were archived before. If one has been lost since, repairing it is the scrubber's job,
+    // and must not hold up the archiving of the log.
     const { coldThrough = 0 } = worker.configuration();
     const wanted = ids.filter((id) => id > coldThrough && !this.#dataBlobs.has(id));
     if (wanted.length === 0) return;
@@ -128,7 +137,7 @@ export class Prerequisites {
     if (!isFault(await orFault(checkedBundle(archive, code.hash, signal)))) return void this.#bundles.add(code.hash);
     const bundle = await scribes.bundle(code.hash, signal);
     if (bundle === null)
-      return worker.logger.warn(code, 'no scribe has a trusted copy of this code, so the archive lacks it too');
+      return worker.logger.warn(code, 'no scribe has a trusted copy of this code, so it cannot be archived');
     await archive.putBundle(code.hash, bundle, signal);
     this.#bundles.add(code.hash);
   }
@@ -137,14 +146,16 @@ export class Prerequisites {
 const NEVER = Number.POSITIVE_INFINITY;
 
 /**
- * The known lifetime of one data blob. Its id is the index of the entry that opened it. A segment that contains the
- * out-of-line values themselves does not need the data blob that holds them.
+ * The known lifetime of one data blob. Its id is the index of the entry that opened it.
+ *
+ * A segment needs only the data blobs that its entries commit. It does not need a data blob merely because its
+ * out-of-line values are stored there, since the segment contains those values itself.
  */
 interface DataBlob {
   readonly id: number;
   /** An upper bound on the index of the entry that committed the data blob. */
   committedBy: Index;
-  /** An index from which on no state needs the data blob. `NEVER` while the data blob is not known to be dead. */
+  /** No state at or after this index needs the data blob. `NEVER` while the data blob is not known to be dead. */
   deadFrom: Index;
 }
 
@@ -177,8 +188,8 @@ export class DataBlobTable {
   }
 
   /**
-   * Updates the table from a catalog. `found` has the ids of the existing data blobs, listed after the catalog was
-   * read. It may be empty if `hasUnnoted(catalog)` is false.
+   * Updates the table from a catalog. `found` has the ids of the existing data blobs, from a listing that was made
+   * after the catalog was read. `found` may be empty if `hasUnnoted(catalog)` is false.
    */
   learn(catalog: DataBlobCatalog, found: Iterable<number>): void {
     const isNew = (id: number): boolean => (id > this.#through || this.#open.includes(id)) && id <= catalog.through;
@@ -197,7 +208,7 @@ export class DataBlobTable {
       if (isDead(dataBlob.id)) dataBlob.deadFrom = Math.min(dataBlob.deadFrom, catalog.index);
   }
 
-  /** Returns the data blobs that the entries `first` to `last` may have committed, wherever segments begin and end. */
+  /** Returns the data blobs that the entries `first` to `last` may have committed. Works for any range of entries. */
   committedIn(first: Index, last: Index): number[] {
     return this.#dataBlobs.filter(({ id, committedBy }) => id <= last && committedBy >= first).map(({ id }) => id);
   }
@@ -207,7 +218,10 @@ export class DataBlobTable {
     return this.#dataBlobs.filter(({ id, deadFrom }) => id <= index && index < deadFrom).map(({ id }) => id);
   }
 
-  /** Removes the data blobs that died before `index`, and returns their ids. Later queries must not go further back. */
+  /**
+   * Removes the data blobs that died before `index`, and returns their ids. Afterwards, the table must not be asked
+   * about indexes before `index`.
+   */
   forgetBefore(index: Index): number[] {
     const dead = this.#dataBlobs.filter(({ deadFrom }) => deadFrom < index);
     this.#dataBlobs = this.#dataBlobs.filter(({ deadFrom }) => deadFrom >= index);

@@ -22,7 +22,7 @@ export interface ScrubStats {
   readonly damaged: number;
   /** The number of missing objects that cannot be repaired. A range of missing log entries counts as one object. */
   readonly missing: number;
-  /** The number of data blobs in use of which neither the archive nor any scribe has a good copy. */
+  /** The number of data blobs that are still needed, but have no good copy in the archive or on any scribe. */
   readonly lostDataBlobs: number;
   /** The error message for one of the damaged or missing objects, or null if there is no such object. */
   readonly fault: string | null;
@@ -44,13 +44,16 @@ export interface ArchiveProgress {
   readonly scrub?: ScrubStats;
 }
 
-/** The statistics of the service `archive`. A worker reports them if the log or its own options name an archive. */
+/**
+ * The statistics of the service `archive`. A worker reports them if the cluster's configuration or the worker's own
+ * options name an archive.
+ */
 export interface ArchiveStatus {
   /** The archive that the cluster's configuration in the log names, or null if there is none. */
   readonly setting: ArchiveSetting | null;
   /** The archive that this worker's options name, or null if the worker was started without `--archive`. */
   readonly wanted: ArchiveSetting | null;
-  /** Why this worker, as the leader, could not write `wanted` into the log. */
+  /** Why this worker, as the leader, could not make `wanted` the cluster's archive. */
   readonly refusal?: string;
   /**
    * How this worker's encryption key relates to the archive.
@@ -201,7 +204,7 @@ function checkScrub(
 function checkSettings(alarms: Alarms, archive: ArchiveStatus | undefined): void {
   alarms.update(NO_ARCHIVE_KEY, archive?.key === 'missing' ? 'the worker lacks the key of the archive' : null);
   const mayNotWrite = archive?.isReadOnly === true && archive.setting !== null;
-  alarms.update(READ_ONLY_ARCHIVE, mayNotWrite ? 'the worker may not write to the archive' : null);
+  alarms.update(READ_ONLY_ARCHIVE, mayNotWrite ? 'the worker is not allowed to write to the archive' : null);
   const mismatch = archive && mismatchOf(archive);
   alarms.update(OTHER_ARCHIVE, mismatch?.message ?? null, { cause: mismatch?.detail });
 }
@@ -212,9 +215,10 @@ function mismatchOf({ setting, wanted, key, refusal }: ArchiveStatus): Pick<Alar
   if (key === 'unused') return { message: 'the worker has a key, but the archive is not encrypted' };
   if (key === 'missing' || wanted === null) return null;
   if (wanted.url !== setting.url) return { message: 'the worker was started with another archive', detail: wanted.url };
-  if (wanted.tiering && !setting.tiering) return { message: 'the worker was started with tiering, which is off' };
+  if (wanted.tiering && !setting.tiering)
+    return { message: 'the worker was started with tiering, but the cluster has tiering turned off' };
   if (wanted.retentionDays !== setting.retentionDays)
-    return { message: 'the worker was started with other days of retention' };
+    return { message: "the worker was started with a retention period that differs from the cluster's" };
   return null;
 }
 

@@ -18,6 +18,7 @@ export const SEGMENT_BYTES = 16 * 1024 * 1024;
 const MAX_BYTES = 4 * SEGMENT_BYTES;
 /** The number of batches is limited too, because even a tiny batch costs heap memory. */
 const MAX_BATCHES = 100_000;
+/** The batches are copied into slabs: buffers of at least this size, each of which can hold many batches. */
 const SLAB_BYTES = 1024 * 1024;
 
 export class Tail {
@@ -58,12 +59,15 @@ export class Tail {
     if (this.#waiting.length === 1 || this.#waitingBytes >= DUE_BYTES) this.#wake?.();
   }
 
-  /** Drops the waiting batches up to the given entry, because they need no upload from here. */
+  /** Drops the waiting batches up to the given entry. The uploader calls this for entries that are already archived. */
   skipThrough({ index }: EntryId): void {
     this.#remove(this.#waiting.findLastIndex(({ firstIndex }) => firstIndex <= index) + 1);
   }
 
-  /** Removes and returns the next segment's batches, or none if no segment is due. They are valid until `release`. */
+  /**
+   * Removes and returns the batches of the next segment, or an empty list if no segment is due. Their bytes stay valid
+   * until `release` is called for them.
+   */
   take(): readonly Batch[] {
     if (this.#waitingBytes < DUE_BYTES && this.#clock.now() < this.#dueAt) return [];
     let count = 0;
@@ -85,7 +89,7 @@ export class Tail {
     });
   }
 
-  /** Makes the waiting batches due at once, and wakes the caller of `changed`. */
+  /** Makes the waiting batches due immediately, and wakes the caller of `changed`. */
   hurry(): void {
     this.#dueAt = 0;
     this.#wake?.();

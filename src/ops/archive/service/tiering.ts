@@ -3,12 +3,12 @@
  *
  * Each scribe reports how many bytes it wants to free, or how many it has room to take back. Scribes have neither the
  * store's credentials nor the encryption key, so the leader does the work. To evict a data blob, the leader verifies
- * the archive's copy, and then allows the scribe to delete its own. It verifies again for every deletion. The leader
- * also brings back data blobs that no scribe has.
+ * the archive's copy, and then allows the scribe to delete its own copy. An earlier verification never counts: the
+ * leader verifies again before every deletion. The leader also brings back data blobs that no scribe has.
  *
- * The cold mark (`coldThrough` in the configuration) is the id up to which data blobs are cold, so that scribes may
- * lack them. Data blobs above the mark are warm. A data blob is live while the state needs it. Apart from the mark,
- * which is in the log, nothing here has to survive a change of leader.
+ * The cold mark (`coldThrough` in the configuration) is the id up to which data blobs are cold. Scribes need not have a
+ * cold data blob. Data blobs above the mark are warm. A data blob is live while the state needs it. Apart from the
+ * mark, which is in the log, nothing here has to survive a change of leader.
  */
 
 import { allEnded, Semaphore } from '../../../base/concurrency.ts';
@@ -28,7 +28,8 @@ import { dataBlobKey } from '../format/names.ts';
 import type { Scrubber } from '../scrub/scrubber.ts';
 
 /**
- * The most data that one round moves. Small steps free space soon, and keep each verification close to its deletion.
+ * The most data that one round moves. Small steps free space soon, and keep the time short between the verification of
+ * a data blob and its deletion.
  */
 const STEP = { dataBlobs: 64, bytes: 256 * 1024 * 1024 };
 /** A verification holds two copies of a data blob in memory, so few run concurrently. */
@@ -44,17 +45,18 @@ export interface TieringParts {
   readonly scrubber: Scrubber;
   readonly signal: AbortSignal;
   /**
-   * Resolves with whether this leader writes to the archive. If a copy of the cluster writes there instead, the same
-   * ids may name different data blobs, and the copy's retention would delete the data blobs of this cluster.
+   * Resolves with whether this leader holds the archive's writer lock. A clone of this cluster may hold it instead. In
+   * that case the archive may have different data blobs under the same ids, and the clone's retention would delete the
+   * data blobs of this cluster.
    */
   holdsWriterLock(): Promise<boolean>;
-  /** Resolves with whether every worker can read the archive. In place of false, it may reject with the reason. */
+  /** Resolves with whether every worker can read the archive. If not, it may also reject with the reason. */
   mayEvict(): Promise<boolean>;
 }
 
 /**
- * Counts the scribes that have an intact copy of a data blob with at least `bytes`, the size that the state needs. The
- * size matters because a scribe that missed the end of a data blob does not know that its copy is incomplete.
+ * Counts the scribes that have an intact copy of a data blob that is at least `bytes` long. Pass the size that the
+ * state needs, because a scribe that missed the end of a data blob does not know that its copy is incomplete.
  */
 export const wholeCopies = (holders: readonly DataBlobHolder[], id: number, bytes = 1): number =>
   holders.map(({ dataBlobs }) => dataBlobs.get(id)).filter((copy) => copy?.isWhole === true && copy.size >= bytes)
@@ -96,7 +98,7 @@ export class TieringRound {
     if (!(await this.#isStoreTrusted()))
       throw new ScriptoriumError(
         'STORE_FAILED',
-        'the leader does not write to that archive, or not every worker is known to read it',
+        'the leader must be the writer of that archive, and every worker must confirm that it can read the archive',
       );
     const read = await this.#parts.scribes.dataBlobReader();
     for (const id of this.#live.filter((id) => ids.has(id))) {
@@ -117,7 +119,10 @@ export class TieringRound {
     return this.#hasMoved;
   }
 
-  /** Verifies the oldest data blobs of the scribes that lack space, raises the cold mark, and lets them be deleted. */
+  /**
+   * Frees space on the `crowded` scribes. Verifies the archive's copies of their oldest data blobs, raises the cold
+   * mark, and then allows the scribes to delete those data blobs.
+   */
   async #evict(crowded: readonly DataBlobHolder[]): Promise<void> {
     const { worker, scribes } = this.#parts;
     if (!worker.configuration().archive?.tiering || this.#catalog.sizes === undefined) return;
@@ -130,7 +135,7 @@ export class TieringRound {
     const evictedIds = new Set([...evictions.values()].flat());
     if (evictedIds.size === 0 || !(await this.#isStoreTrusted())) return;
     const last = Math.max(...evictedIds);
-    // Raising the mark makes every data blob below it cold. So verify them all, even those that these scribes lack.
+    // Raising the mark makes every data blob below it cold. So verify them all, even those that no crowded scribe has.
     const due = this.#live
       .filter((id) => evictedIds.has(id) || (isWarm(id) && id < last))
       .slice(0, crowded.length * STEP.dataBlobs);
@@ -147,7 +152,10 @@ export class TieringRound {
     await allEnded([...evictions].map(([holder, ids]) => this.#attempt(holder.release(ids.filter(mayDelete)))));
   }
 
-  /** Returns whether the store can be trusted with the only copy of a data blob. May reject with the reason instead. */
+  /**
+   * Returns whether the store can be trusted with the only copy of a data blob. If not, it may also reject with the
+   * reason.
+   */
   async #isStoreTrusted(): Promise<boolean> {
     const { holdsWriterLock, mayEvict } = this.#parts;
     if (!(await holdsWriterLock()) || !(await mayEvict())) return false;
@@ -156,9 +164,10 @@ export class TieringRound {
   }
 
   /**
-   * Rejects if the store has none of a sample of the data blobs that were evicted earlier. An empty mount point or a
-   * bucket at the wrong endpoint accepts uploads and passes verification. But data blobs evicted to such a store would
-   * vanish as soon as the operator corrects the mistake.
+   * Checks that this is still the store to which data blobs were evicted earlier. It looks up a sample of those data
+   * blobs, and rejects if it finds none. A wrong store, such as an empty mount point or a bucket at the wrong endpoint,
+   * accepts uploads and passes verification. But data blobs evicted to it would vanish as soon as the operator corrects
+   * the mistake.
    */
   async #checkSameStore(): Promise<void> {
     const { archive, signal } = this.#parts;
@@ -168,7 +177,7 @@ export class TieringRound {
       if (await archive.has(dataBlobKey(left[at]!), signal)) return;
     throw new ScriptoriumError(
       'STORE_FAILED',
-      `no data blob leaves the scribes: ${archive.url} lacks those that have left before; ` +
+      `no data blob leaves the scribes: ${archive.url} does not have the data blobs that were moved there earlier; ` +
         'bring back the store that has them, or trim the logs whose reads fail',
     );
   }
@@ -187,8 +196,8 @@ export class TieringRound {
   }
 
   /**
-   * Rejects unless the archive has a good copy of a data blob. The bytes are compared with a scribe's copy, if there is
-   * any. Checksums alone show that the object is intact, but not that the right content was uploaded.
+   * Rejects unless the archive has a good copy of a data blob. If a scribe has a copy, the bytes of both are compared.
+   * Checksums alone show that the object is intact, but not that the right content was uploaded.
    */
   async #verify(id: number, read: (id: number) => Promise<readonly Uint8Array[]>): Promise<void> {
     const stored = await this.#parts.scrubber.dataBlob(id);
@@ -200,8 +209,8 @@ export class TieringRound {
       if (Buffer.compare(part.subarray(0, rest.length), rest.subarray(0, part.length)) !== 0)
         throw new ScriptoriumError(
           'CORRUPT',
-          `${dataBlobKey(id)} in the archive has other bytes than on the scribes; ` +
-            'unless a copy of this cluster needs it, delete it from the archive, and it is written again',
+          `${dataBlobKey(id)} in the archive differs from the scribes' copy; ` +
+            'unless a clone of this cluster needs it, delete it from the archive so that it is uploaded again',
         );
       rest = rest.subarray(part.length);
     }
@@ -216,8 +225,8 @@ export class TieringRound {
   }
 
   /**
-   * Copies data blobs that no scribe has from the archive to the scribes. If any scribe has an intact copy, the others
-   * fetch it from that scribe instead. The newest data blobs come first, because they are read most often.
+   * Copies data blobs from the archive to the scribes, but only those of which no scribe has an intact copy. Scribes
+   * fetch all others from each other. The newest data blobs come first, because they are read most often.
    */
   async #bringBack(): Promise<void> {
     const spare = new Map(this.#holders.map((holder) => [holder, holder.status.dataBlobs.spareBytes ?? 0]));
@@ -263,7 +272,8 @@ export class TieringRound {
     const { worker, setting, signal } = this.#parts;
     signal.throwIfAborted();
     if (through === 0 && this.#coldThrough === 0) return false;
-    // Request the mark even if it is unchanged, because only the answer shows that the mark is committed.
+    // Request the mark even if it is unchanged. The configuration that set it may not be committed yet, and only the
+    // answer to the request shows that it is.
     return await worker.markCold(setting, through).then(
       () => true,
       (error: ScriptoriumError) => (error.code === 'CHANGE_REFUSED' ? false : Promise.reject(error)),

@@ -3,8 +3,9 @@
  * the worker becomes the leader, and stops it when the worker steps down.
  *
  * About once a second, the newly committed batches are uploaded as one object, called a segment. Segments are written
- * in order, and a snapshot only after the log up to it, so the archive can be restored at all times. The uploader has
- * no durable state of its own: the next leader finds the end of the archive in the store, and continues from there.
+ * in order, and a snapshot is written only after the log up to its index. So the archive can be restored at all times.
+ * The uploader has no durable state of its own: the next leader finds the end of the archive in the store, and
+ * continues from there.
  *
  * The work is divided into runs. A run starts at the current end of the archive. It ends if the store loses objects, or
  * if the scribes have dropped data that is not archived yet. In the latter case the next run starts at a newer
@@ -33,13 +34,14 @@ import { DUE_MILLIS, SEGMENT_BYTES, Tail } from './tail.ts';
 import { WRITER_LOCK_MILLIS, WriterLock } from './writer-lock.ts';
 
 const POLL_MILLIS = 1000;
-/** The least time between two snapshots that are ordered to resume after a gap. Snapshots are expensive. */
+/** To resume after a gap, the uploader may request a snapshot. Snapshots are costly, so requests are this far apart. */
 const ORDER_MILLIS = 30_000;
 /** Retention runs hourly. Its first run comes sooner, because a leader may not last for an hour. */
 const PRUNE_MILLIS = { first: 60_000, next: 3_600_000 };
 /**
- * A restore must read every segment after its snapshot, so a new snapshot is ordered after about this many segments (an
- * hour of steady writes). A large state is costlier to save, so it allows `SEGMENTS_FOR_PART` segments for each 8 MiB.
+ * A restore must read every segment after its snapshot, so a new snapshot is requested after about this many segments
+ * (an hour of steady writes). A large state is costlier to save, so the threshold rises to `SEGMENTS_FOR_PART` segments
+ * for each 8 MiB of the last snapshot, if that is more.
  */
 export const SNAPSHOT_SEGMENTS = 4000;
 const SEGMENTS_FOR_PART = 1000;
@@ -68,13 +70,13 @@ export class Uploader {
   readonly #readers: Readers;
   #archive: Archive | null = null;
   #writerLock: WriterLock | null = null;
-  /** Shared by all runs, because cold data blobs must be brought back even while no run can start. */
+  /** Shared by all runs, because it must copy cold data blobs back to the scribes even while no run can start. */
   #maintenance: ArchiveMaintenance | null = null;
   /** The last entry that can be restored. Null until the end of the archive has been found. */
   #index: Index | null = null;
   #snapshotIndex: Index = 0;
   #snapshotParts = 0;
-  /** The scribes no longer have some of the data that follows this entry. -1 if no such loss is known. */
+  /** An index after which the scribes have dropped data that is not archived yet; -1 if no such loss is known. */
   #lostAfter: Index = -1;
   /** Timestamp of the oldest entry that is known not to be archived. */
   #oldestMillis: number | null = null;
@@ -218,7 +220,7 @@ export class Uploader {
     this.#snapshotParts = end.snapshot?.parts ?? 0;
     this.#snapshotMillis = end.startMillis;
     this.#index = end.id.index;
-    // Resume at a snapshot only if no other leader has archived the entries that the scribes have dropped.
+    // If the scribes have dropped entries, resume at a snapshot. Skip this if another leader has since archived them.
     if (end.id.index <= this.#lostAfter) return await this.#beginAtSnapshot(archive, end, signal);
     return [this.#newRun(archive, end, 0, signal), end.id];
   }
@@ -230,13 +232,13 @@ export class Uploader {
   }
 
   /**
-   * Resumes archiving at the scribes' newest snapshot. Orders a new snapshot if that one is too old, or if the scribes
-   * have deleted data blobs that it needs.
+   * Resumes archiving at the scribes' newest snapshot. Requests a new snapshot if the newest is too old, or if the
+   * scribes have deleted data blobs that it needs.
    */
   async #beginAtSnapshot(archive: Archive, end: End, signal: AbortSignal): Promise<[Run, EntryId]> {
     const beginAt = async (snapshot: Snapshot | undefined): Promise<[Run, EntryId]> => {
       if (snapshot === undefined || snapshot.id.index <= end.id.index)
-        throw new ScriptoriumError('RANGE_GONE', `no snapshot after entry ${end.id.index} is there to begin at`);
+        throw new ScriptoriumError('RANGE_GONE', `there is no snapshot after entry ${end.id.index} to resume from`);
       const run = this.#newRun(archive, end, snapshot.id.index, signal);
       this.#oldestMillis = Math.min(this.#oldestMillis ?? snapshot.timestampMillis, snapshot.timestampMillis);
       await this.#putSnapshot(run, snapshot);
@@ -258,19 +260,20 @@ export class Uploader {
     const from = last + 1;
     const to = index - 1;
     logger.info({ index }, 'the archive begins at a snapshot');
-    // An emptied archive shows no gap, so the loss needs an alarm of its own.
+    // A gap lies between two archived entries. An archive that has lost everything has no gap, and so that loss
+    // needs an alarm of its own.
     if (last === 0 && this.#hasLostObjects)
       this.#worker.alarms.raise(LOST_HISTORY, `the archive was lost, and begins again at entry ${index}`, {
         forMillis: NOTABLE_MILLIS,
       });
     if (last === 0 || from > to) return;
-    logger.error({ from, to }, 'entries were dropped before they were archived; no restore can end among them');
+    logger.error({ from, to }, 'entries were dropped before they were archived; a restore to them is impossible');
     this.#gaps = [...this.#gaps, { from, to, millis }].slice(-MAX_GAPS);
   }
 
   /**
    * Uploads the log after `start`. While one segment is being written, the next is collected, and its data blobs and
-   * bundles are uploaded. Rejects with RANGE_GONE if the scribes have dropped needed data, or when the run ends.
+   * bundles are uploaded. Rejects when the run ends, or with RANGE_GONE if the scribes have dropped needed data.
    */
   async #uploadLog(run: Run, start: EntryId): Promise<never> {
     const { archive, prerequisites, canaries, signal } = run;
@@ -354,14 +357,17 @@ export class Uploader {
     }
   }
 
-  /** Resolves once the store has lost objects. Uploads may still succeed after a loss, but may not be restorable. */
+  /**
+   * Resolves when the store is found to have lost objects. This needs a check of its own, because uploads may still
+   * succeed after a loss, although the archive may no longer be restorable.
+   */
   async #untilLoss({ archive, canaries, signal }: Run): Promise<void> {
     for (;;) {
       await sleep(WATCH_MILLIS, signal);
       const key = await this.#attempts.repeat('looking for losses', signal, () => canaries.missing(archive, signal));
       if (key !== null && (await this.#maintenance?.repairAlone(key).catch(() => false))) continue;
       this.#hasLostObjects ||= key !== null;
-      if (key !== null) return this.#worker.logger.error({ key }, 'the archive has lost objects; it is filled again');
+      if (key !== null) return this.#worker.logger.error({ key }, 'the archive has lost objects; refilling it');
     }
   }
 
@@ -388,8 +394,8 @@ export class Uploader {
   }
 
   /**
-   * Orders a snapshot after a day of writes, or after many segments. A slowly growing log rarely triggers a snapshot by
-   * itself. But retention can delete nothing without one, and a restore must read every segment since the last one.
+   * Requests a snapshot after a day of writes, or after many segments. A slowly growing log rarely triggers a snapshot
+   * automatically. But without a new snapshot, retention can delete nothing, and restores take ever longer.
    */
   async #snapshotIfDue(): Promise<void> {
     const millis = this.#lastMillis - (this.#snapshotMillis ?? this.#lastMillis);
@@ -429,10 +435,13 @@ export class Uploader {
 
 /** Tracks a few objects that must exist. If one is missing, the store was emptied or rolled back to an older copy. */
 class CanaryObjects {
-  /** The key of the object that a restore to the end starts from. Retention never deletes that object. */
+  /** The key of the object from which a restore of the latest state would start. Retention never deletes it. */
   #first: string | null;
   #last: string | null;
-  /** The value of `#last` at the previous check. A newer object shows nothing, since it may postdate the loss. */
+  /**
+   * The value of `#last` at the previous check. This is the key to look for, because a newer object may have been
+   * written after the loss, and would then exist anyway.
+   */
   #lastBefore: string | null;
 
   constructor(keys: End['keys']) {

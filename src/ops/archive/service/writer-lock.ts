@@ -3,14 +3,16 @@
  * disks has the same id and the same archive URL as the original. Not all stores support conditional writes, so the
  * lock is built from plain reads, plain writes and waiting:
  *
- * 1. A leader writes only if the newest objects in the archive match its own log. It checks that by a scan, which lists
- *    new segments (objects with log entries) and snapshots, and compares their last entries with the log.
- * 2. A leader writes only while one object, the writer lock, holds its incarnation. It rereads the lock every second.
- * 3. A leader that overwrites another leader's lock waits before it writes anything else. If the other leader is still
- *    running, it restores its lock and archives a new random entry. A copy's log can never contain that entry, so rule
- *    1 keeps the copy out from then on.
+ * 1. A leader writes only if the newest objects in the archive match its own log. To check that, it runs a "scan": it
+ *    lists the new segments and snapshots, and compares the last entry of each with its log.
+ * 2. A leader writes only while the object called the writer lock contains its incarnation. It rereads the lock every
+ *    second.
+ * 3. A leader that overwrites another leader's lock waits before it writes anything else. If the previous holder is
+ *    still running, the holder takes the lock back, appends a random entry to its own log, and archives that entry. The
+ *    other cluster's log can never contain that entry, so rule 1 keeps the other cluster out from then on.
  *
- * Timing decides only which cluster wins. If both ever write, both detect it, and readers refuse objects that disagree.
+ * Safety does not depend on timing, which decides only which cluster wins. If both clusters ever write, both detect it,
+ * and readers of the archive refuse objects that contradict each other.
  */
 
 import type { AlarmKind, Alarms } from '../../../base/alarms/alarms.ts';
@@ -30,16 +32,19 @@ import {
 import { sleep } from './attempts.ts';
 
 /**
- * The holder rereads the lock every `read` ms, and relies on a reading for `trust` ms. A leader that takes over the
- * lock waits `wait` ms, which is longer than `trust`, so the previous holder has noticed the takeover by then.
+ * The holder rereads the lock every `read` ms, and trusts what it has read for `trust` ms. A leader that takes over the
+ * lock waits `wait` ms before writing. That is longer than `trust`, so the previous holder notices the takeover first.
  */
 export const WRITER_LOCK_MILLIS = { read: 1000, trust: 2000, wait: 3000 };
-/** The pause after a refusal. It is longer than the wait after a takeover, so that one of two rivals can succeed. */
+/**
+ * How long a leader that failed to take the lock pauses before it tries again. This is longer than
+ * `WRITER_LOCK_MILLIS.wait`, so that a rival leader can complete its takeover during the pause.
+ */
 const REFUSED_MILLIS = 5000;
 const SCAN_MILLIS = 5000;
 /** Listing a large folder is slow, so scans are spaced to take at most this share of the time. */
 const SCAN_SHARE = 0.02;
-/** A scan compares only this many of the newest objects. Histories that have diverged never agree again later. */
+/** A scan compares only this many of the newest objects. That suffices, because diverged logs never match again. */
 const COMPARED_OBJECTS = 4;
 
 export const OTHER_HISTORY: AlarmKind = {
@@ -69,14 +74,17 @@ export class WriterLock {
   #trustedUntil = Number.NEGATIVE_INFINITY;
   #confirming: Promise<void> | null = null;
   #scanAt = 0;
-  /** The indexes at which the next two scans begin. Scans overlap, because another writer may be behind this one. */
+  /**
+   * The log indexes at which the next two scans begin. Consecutive scans overlap, because a rival may write objects at
+   * indexes that this leader has already passed.
+   */
   #scanFrom: [Index, Index] = [0, 0];
-  /** The keys in the scanned range that this leader has written or compared, each with its object's last index. */
+  /** The objects in the scanned range that this leader has written or compared. Maps each key to its last log index. */
   readonly #known = new Map<string, Index>();
-  /** An object from another history. It blocks writing as long as it exists, even after our own log has moved on. */
+  /** An object that does not match this cluster's log. However old it becomes, it blocks writing until deleted. */
   #foreign: Name | null = null;
 
-  /** `archive` must not use `beforeWrite` as its guard. It is closed when `signal` is aborted. */
+  /** `archive` must have been opened without `beforeWrite` as its guard. Aborting `signal` closes `archive`. */
   constructor(worker: BuiltInContext, scribes: StoredHistory, archive: Archive, signal: AbortSignal) {
     this.#worker = worker;
     this.#scribes = scribes;
@@ -96,7 +104,7 @@ export class WriterLock {
     await this.#scan();
     // Try twice. A delayed write by the previous leader can look as if a running rival had taken the lock back.
     this.#isHeld ||= (await this.#tryTake()) || (await this.#tryTakeAgain());
-    if (!this.#isHeld) throw this.#refusal('another cluster with this id writes to the archive');
+    if (!this.#isHeld) throw this.#refusal('another cluster with the same id is writing to the archive');
     await this.confirm();
     this.#wasRefused = false;
   }
@@ -119,7 +127,7 @@ export class WriterLock {
     return this.#confirming;
   }
 
-  /** Scans for objects from a cluster that writes without the lock, if a scan is due. Rejects like `take`. */
+  /** If a scan is due, looks for objects that another cluster has written without the lock. Rejects like `take`. */
   async scanIfDue(): Promise<void> {
     if (systemClock.now() >= this.#scanAt) await this.#scan();
   }
@@ -173,7 +181,8 @@ export class WriterLock {
     if (found === null) return;
     this.#foreign = found;
     throw this.#refusal(
-      `the archive has another history: entry ${lastIn(found)} in ${keyOf(found)} is not this cluster's`,
+      "the archive contains another cluster's history: " +
+        `entry ${lastIn(found)} in ${keyOf(found)} does not match this cluster's log`,
     );
   }
 
@@ -239,9 +248,9 @@ export class WriterLock {
 }
 
 /**
- * Returns whether the leader with this incarnation holds the writer lock. If it does not, only the cold data blobs in
- * the archive are known to belong to its cluster, because a copy of a cluster and its original give the same ids to
- * different data blobs. Rejects with STORE_FAILED.
+ * Returns whether the leader with this incarnation holds the writer lock. If it does not, a copy of the cluster may be
+ * writing to the archive, and may use the same ids for different data blobs. Only the archive's cold data blobs are
+ * then known to belong to this leader's cluster. Rejects with STORE_FAILED if the store fails.
  */
 export const isLockedBy = async (archive: Archive, leader: string | null): Promise<boolean> =>
   (await holderOf(archive)) === leader;

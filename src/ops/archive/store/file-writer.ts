@@ -16,7 +16,7 @@ const DIRECT = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | const
 declare const WebAssembly: { Memory: new (pages: { initial: number }) => { readonly buffer: ArrayBuffer } };
 
 export class FileWriter {
-  /** Aligned buffers for direct writes that are not in use. The pool grows to the number of concurrent writes. */
+  /** Idle aligned buffers for direct writes. The pool grows to the number of concurrent writes. */
   readonly #idle: Uint8Array[] = [];
   #mayGoDirect = true;
 

@@ -14,11 +14,14 @@ import { type ByteRange, type Store, type StoredObject, type StoreOptions, UNFIN
 
 const NAMES_PER_READ = 256;
 /**
- * The number of files that one request of a listing calls `stat` on. Each call takes a turn of the event loop, so on a
- * busy worker a longer request would miss its deadline and delay other requests.
+ * The number of files that a listing passes to `stat` under one deadline. Each `stat` takes a turn of the event loop.
+ * On a busy worker, a larger group would miss its deadline and delay other requests to the store.
  */
 const PAGE_KEYS = 16;
-/** The most keys that a listing sorts at a time. Directories are unordered, so each such pass reads all the names. */
+/**
+ * The maximum number of keys that one pass of a listing returns. Directories are unordered, so each pass must read all
+ * names to find the lowest keys that are not yet listed.
+ */
 const PASS_KEYS = 500_000;
 
 export class FolderStore implements Store {
@@ -114,7 +117,8 @@ export class FolderStore implements Store {
 
   async delete(keys: readonly string[], signal?: AbortSignal): Promise<void> {
     for (const key of keys) await this.#run('delete', key, signal, () => rm(join(this.url, key), { force: true }));
-    // Make the deletions durable. Callers delete in a safe order, so a crash must not undo only the earlier deletions.
+    // Make the deletions durable now. Callers delete objects in an order that keeps the archive consistent. Without the
+    // fsync, a crash could undo these deletions but keep those of a later call.
     for (const folder of new Set(keys.map((key) => dirname(key))))
       await this.#run('delete', folder, signal, () =>
         syncFolderIfSupported(join(this.url, folder)).catch(nullIfMissing),
@@ -132,11 +136,12 @@ export class FolderStore implements Store {
   }
 
   /**
-   * Creates a directory durably. It fsyncs the parents even if the directory exists, since its creator may not have.
+   * Creates a directory durably. The parents are fsynced even if the directory exists, because the process that created
+   * it may not have fsynced them.
    */
   async #makeDirectory(path: string): Promise<void> {
-    // Fail if a directory that existed before is gone. The network share is then probably unmounted, and creating the
-    // directory again would put objects on the local disk under the mount point.
+    // Never recreate a directory that was seen before, and create no other if the first one seen is gone. The network
+    // share is then probably unmounted, and the objects would end up on the local disk under the mount point.
     if (this.#durable.has(path)) return;
     const [known] = this.#durable;
     if (known !== undefined) await stat(known);
@@ -154,15 +159,16 @@ function nullIfMissing(error: NodeJS.ErrnoException): null {
 }
 
 /**
- * The most concurrent file operations on one folder. A call to a hung network share cannot be cancelled, and blocks one
- * of the four pool threads that Node.js also needs for DNS lookups. Without a limit, a few retries would block them
- * all.
+ * The maximum number of concurrent file operations on one folder. A call to a hung network share cannot be cancelled,
+ * and blocks one of the four pool threads that Node.js also needs for DNS lookups. Without a limit, a few retries would
+ * block all four threads.
  */
 const MAX_CALLS = 2;
 const semaphores = new Map<string, Semaphore>();
 
 /**
- * Returns the semaphore that all stores on a folder share. Closing a store does not free the threads that it blocks.
+ * Returns the semaphore that all stores on a folder share. It must outlive a store, because the threads that a store
+ * has blocked stay blocked after the store is closed.
  */
 function semaphoreOf(folder: string): Semaphore {
   if (!semaphores.has(folder)) semaphores.set(folder, new Semaphore(MAX_CALLS));

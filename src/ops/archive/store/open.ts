@@ -15,16 +15,14 @@ const S3_URL = /^s3:\/\/[a-z0-9][a-z0-9._-]{1,62}(\/(?!\.\.?(\/|$))[\w!.*'()=+-]
  * BAD_OPTION for anything else. The message does not quote the URL, which might contain a secret.
  */
 export function checkStoreUrl(url: string): string {
-  if (url === '' || /\p{Cc}/u.test(url)) throw refused('is empty or has control characters');
+  if (url === '' || /\p{Cc}/u.test(url)) throw refused('must not be empty or contain control characters');
   if (!/^[a-z][a-z0-9+.-]*:/i.test(url)) return resolve(url);
   if (/^file:\/\/\/[^%?#]*$/.test(url)) return resolve(url.slice('file://'.length));
   if (/[@?#]/.test(url))
-    throw refused('must hold no credentials or parameters; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY');
+    throw refused('must not contain credentials or parameters; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY');
   const trimmed = url.replace(/\/$/, '');
   if (S3_URL.test(trimmed)) return trimmed;
-  throw refused(
-    "is neither s3://BUCKET/PREFIX nor a folder; a server other than Amazon's is named by AWS_ENDPOINT_URL",
-  );
+  throw refused("must be s3://BUCKET/PREFIX or a folder; to use a server other than Amazon's, set AWS_ENDPOINT_URL");
 }
 
 /** Opens a store without any I/O. Throws BAD_OPTION unless `url` names a bucket or a folder. */

@@ -12,7 +12,7 @@ const MIN_BYTES_PER_MILLI = (256 * 1024) / 1000;
 const MAX_REASON_LENGTH = 300;
 
 export interface Deadline {
-  /** Aborted when the caller no longer waits. */
+  /** Aborted when the request has failed or timed out, or when the caller has stopped waiting for it. */
   readonly signal: AbortSignal;
   /** Extends the deadline by the time allowed for transferring this many bytes. */
   allow(bytes: number): void;
@@ -54,7 +54,7 @@ export class Requests {
     const check = (): void => {
       const leftMillis = startedMillis + allowedMillis - systemClock.now();
       if (leftMillis > 0) cancelTimer = systemClock.setTimer(leftMillis, check);
-      else fail('STORE_FAILED', `not done after ${Math.round(allowedMillis)} ms`);
+      else fail('STORE_FAILED', `timed out after ${Math.round(allowedMillis)} ms`);
     };
     let cancelTimer = systemClock.setTimer(allowedMillis, check);
     const cancels = [() => cancelTimer(), onAbort(signal, abort), onAbort(this.#closed.signal, close)];
@@ -85,7 +85,7 @@ function resolvers<T>() {
   return { promise, resolve, reject };
 }
 
-/** Describes an error for logs and terminals. The store supplies the text, so it is shortened and sanitized. */
+/** Describes an error for logs and terminals. The text may come from a remote store, so it is cut and sanitized. */
 function reasonOf(cause: unknown): string {
   const { name, message, code } = Object(cause) as Partial<NodeJS.ErrnoException>;
   const text = [name === 'Error' ? '' : name, message || code].filter(Boolean).join(': ');

@@ -12,11 +12,11 @@ export const S3_SDK = '@aws-sdk/client-s3';
 
 const SDK_REMEDY = `run \`npm install ${S3_SDK}\` where scriptorium is installed, and start again`;
 
-export const MISSING_SDK = `s3:// needs Amazon's client: ${SDK_REMEDY}`;
+export const MISSING_SDK = `an archive at an s3:// URL needs Amazon's S3 client: ${SDK_REMEDY}`;
 
 /**
- * Imports the client, and rejects with `code` if it is not installed. The import takes much time and memory, so only a
- * process that uses a bucket calls this.
+ * Imports the client. If it is not installed, rejects with an error that has the given `code`. The import is slow and
+ * needs a lot of memory, so only a process that uses a bucket calls this.
  */
 export async function loadSdk(code: 'BAD_OPTION' | 'STORE_FAILED'): Promise<Sdk> {
   // The client's warning about old Node.js versions is plain text, and would break up the JSON lines of a server's log.

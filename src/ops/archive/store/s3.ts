@@ -47,8 +47,8 @@ export class S3Store implements Store {
       deadline.allow(body.length);
       const command = new sdk.PutObjectCommand({ ...this.#address(key), Body: body });
       const { ETag } = await client.send(command, { abortSignal: deadline.signal });
-      // The client treats any status 200 as success, even from a web server that is not S3. S3 always sends an ETag.
-      if (ETag === undefined) throw new Error('the answer is not that of an S3 server');
+      // The SDK treats any status 200 as success, even from a web server that is not S3. S3 always sends an ETag.
+      if (ETag === undefined) throw new Error('the response does not come from an S3 server');
     });
   }
 
@@ -56,7 +56,10 @@ export class S3Store implements Store {
     return (await this.#get(key, range, signal))?.bytes ?? null;
   }
 
-  /** Uses GET instead of HEAD, because only the response body distinguishes a missing object from a missing bucket. */
+  /**
+   * Returns the size of an object. It uses GET instead of HEAD, because only a response body distinguishes a missing
+   * object from a missing bucket.
+   */
   async size(key: string, signal?: AbortSignal): Promise<number | null> {
     return (await this.#get(key, { offset: 0, length: 1 }, signal))?.size ?? null;
   }
@@ -124,11 +127,11 @@ export class S3Store implements Store {
           StartAfter: token === undefined && startAfter !== '' ? this.#prefix + startAfter : undefined,
         });
         const answer = await client.send(command, { abortSignal: deadline.signal });
-        // The client parses any response with status 200, even an empty one, as an empty listing. Refuse such
-        // responses.
-        if (answer.IsTruncated === undefined) throw new Error('the answer is no listing');
+        // The SDK parses any response with status 200, even one without a body, as an empty listing. A real listing
+        // always has the field IsTruncated.
+        if (answer.IsTruncated === undefined) throw new Error('the response is not an S3 listing');
         if (answer.IsTruncated && tokens.has(answer.NextContinuationToken ?? ''))
-          throw new Error('the listing does not go on');
+          throw new Error('the listing is truncated, but has no new continuation token');
         return answer;
       });
       token = page.IsTruncated ? page.NextContinuationToken : undefined;
@@ -145,7 +148,7 @@ export class S3Store implements Store {
     return this.#requests.run(verb, key, signal, (deadline) => this.#withRetries(deadline, attempt));
   }
 
-  /** Retries a whole request. The client's own retries are off, because they do not cover a truncated response body. */
+  /** Retries a whole request. The SDK's own retries are off, because they do not cover a truncated response body. */
   async #withRetries<T>(deadline: Deadline, attempt: Attempt<T>): Promise<T> {
     this.#connection ??= connect();
     const connection = await this.#connection;
@@ -170,7 +173,10 @@ const isRefusal = (error: unknown): boolean =>
   ['NoSuchBucket', 'CredentialsProviderError'].includes(Object(error).name) ||
   ([UNAUTHORIZED, FORBIDDEN].includes(statusOf(error)) && metadataOf(error).clockSkewCorrected !== true);
 
-/** Rewords errors about credentials. A server's "check your key" could be misread as the archive's encryption key. */
+/**
+ * Rewords errors about credentials. A server's message says "check your key", which an operator could take to mean the
+ * archive's encryption key.
+ */
 function withRemedy(error: unknown): unknown {
   const { name } = Object(error);
   if (!['CredentialsProviderError', 'InvalidAccessKeyId', 'SignatureDoesNotMatch'].includes(name)) return error;
@@ -188,9 +194,9 @@ async function connect(): Promise<Connection> {
     region,
     maxAttempts: 1,
     followRegionRedirects: true,
-    // Put the bucket in the URL's path, because other servers than Amazon's seldom have a host name for each bucket.
+    // Put the bucket in the URL's path, because servers other than Amazon's seldom have a host name for each bucket.
     ...(endpoint !== undefined && { endpoint, forcePathStyle: true }),
-    // Archive objects have their own checksums, and many servers do not support the client's newer checksum headers.
+    // Archive objects have their own checksums, and many servers do not support the SDK's newer checksum headers.
     requestChecksumCalculation: 'WHEN_REQUIRED',
     responseChecksumValidation: 'WHEN_REQUIRED',
   });
@@ -203,7 +209,7 @@ async function readBody(answer: GetObjectCommandOutput, range: ByteRange, deadli
   deadline.signal.addEventListener('abort', destroy);
   try {
     const offset = Number(/^bytes (\d+)-/.exec(answer.ContentRange ?? '')?.[1]);
-    if (offset !== range.offset) throw new Error('the answer is not the range of bytes that was asked for');
+    if (offset !== range.offset) throw new Error('the response does not have the requested range of bytes');
     const chunks: Buffer[] = [];
     let length = 0;
     for await (const chunk of body as AsyncIterable<Buffer>) {

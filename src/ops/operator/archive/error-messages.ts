@@ -15,7 +15,10 @@ export const describeSpan = ({ first, last }: Span): string => `from ${describeP
 export const describeHole = ({ firstIndex, lastIndex }: Hole): string =>
   `the archive has a hole: entries ${firstIndex} to ${lastIndex} are missing`;
 
-/** Describes a hole when damaged or missing objects are reported too. Its entries may then only lack a data blob. */
+/**
+ * Describes a hole in a report that also lists damaged or missing objects. In such a report, the hole's entries may
+ * exist, but be unusable because they need one of those objects, such as a data blob.
+ */
 export const describeUnusable = (hole: Hole): string => `${describeHole(hole)}, or need an object named above`;
 
 const NOTHING_BEFORE = 'nothing before that can be restored';

@@ -90,7 +90,7 @@ export async function exportSnapshot(contacts: Contacts, url: string, options: E
     const why = faults[0] ?? 'the snapshot is not there';
     throw new ScriptoriumError(
       'CORRUPT',
-      `${url} does not give back what was written (${why}); export to another place`,
+      `the export at ${url} could not be read back (${why}); export to another location`,
     );
   } finally {
     target.close();
@@ -107,7 +107,7 @@ async function assertUnused(url: string, target: Archive, setting: ArchiveSettin
     (await clustersAt(url)).some((clusterId) => clusterId !== target.clusterId) ||
     lastListed(await target.lister().generationAt()) > 0;
   if (isUsed)
-    throw new ScriptoriumError('NOT_EMPTY', `${url} has an archive already; give each export a place of its own`);
+    throw new ScriptoriumError('NOT_EMPTY', `${url} already holds an archive; use a new location for each export`);
 }
 
 async function chooseSnapshot(
@@ -117,14 +117,14 @@ async function chooseSnapshot(
 ): Promise<{ readonly snapshot: Snapshot; readonly dataBlobs: NeededDataBlobs }> {
   let snapshot = (await listSnapshots(contacts, scribes))[0]?.snapshot;
   if (snapshot === undefined)
-    throw new ScriptoriumError('SNAPSHOT_REFUSED', 'no scribe has a snapshot yet; `snapshot take` makes one');
+    throw new ScriptoriumError('SNAPSHOT_REFUSED', 'no scribe has a snapshot yet; run `snapshot take` first');
   let dataBlobs = await dataBlobsAt(snapshot.id.index);
   if (dataBlobs === null) {
     snapshot = await takeSnapshot(contacts);
     dataBlobs = await dataBlobsAt(snapshot.id.index);
   }
   if (dataBlobs !== null) return { snapshot, dataBlobs };
-  const why = 'scribes that were restarted or are full have deleted data blobs meanwhile; try again';
+  const why = 'scribes that restarted or ran out of space have deleted data blobs that the snapshot needs; try again';
   throw new ScriptoriumError('SNAPSHOT_REFUSED', why);
 }
 
@@ -132,9 +132,11 @@ async function chooseSnapshot(
  * Reads a data blob from the scribes or from the cluster's archive, and falls back to the other source if that is safe.
  *
  * A cold data blob is read from the archive first. The scribes with complete copies may have deleted them, and a scribe
- * that missed the end does not know that its copy is incomplete. The scribes are a safe fallback only if every quorum
- * includes a scribe with a copy. For other data blobs, the archive is a safe fallback only if this cluster writes to
- * it.
+ * that missed the last bytes does not know that its copy is incomplete. So the scribes are a safe fallback only if
+ * every quorum includes a scribe that still has a copy.
+ *
+ * Any other data blob is read from the scribes first. The archive is a safe fallback only if this cluster's leader
+ * holds its writer lock. Otherwise a copy of the cluster may have stored a different data blob under the same id.
  */
 async function readDataBlob(
   id: number,
@@ -168,7 +170,10 @@ async function readDataBlob(
   });
 }
 
-/** Copies the snapshot's bundle, if a scribe has it. Without it, restoring needs a worker started with that code. */
+/**
+ * Copies the snapshot's bundle, if a scribe has it. If the export has no bundle, a restore needs a worker that is
+ * started with the same code.
+ */
 async function putBundle(
   target: Archive,
   { code }: Snapshot,
@@ -183,6 +188,6 @@ async function putBundle(
 /** Opens the newest complete snapshot. Rejects with BAD_OPTION if there is none, or like `Archive.getSnapshot`. */
 export async function newestSnapshot(archive: Archive): Promise<ArchivedSnapshot> {
   const name = await archive.lister().startFor();
-  if (name === null) throw new ScriptoriumError('BAD_OPTION', `${archive.url} has no whole snapshot`);
+  if (name === null) throw new ScriptoriumError('BAD_OPTION', `${archive.url} has no complete snapshot`);
   return await archive.getSnapshot(name);
 }

@@ -19,10 +19,10 @@ export interface ArchivedHistory extends History {
 }
 
 /**
- * Returns a history that includes the entries from `index` on, except for entries older than the time `millis`. It
- * starts at the newest snapshot before those entries, or at entry 1, and ends at the first entry that the archive
- * lacks. Rejects with RANGE_GONE if the archive lacks the first wanted entry. May also reject with STORE_FAILED,
- * CORRUPT, WRONG_KEY or UNSUPPORTED_FORMAT.
+ * Returns a history that contains the wanted entries: those whose index is at least `index` and whose time is at least
+ * `millis`. The history starts at the newest snapshot before those entries, or at entry 1. It ends before the first
+ * entry that is missing from the archive. Rejects with RANGE_GONE if the first wanted entry is missing. May also reject
+ * with STORE_FAILED, CORRUPT, WRONG_KEY or UNSUPPORTED_FORMAT.
  */
 export async function historyFrom(
   archive: Archive,
@@ -58,8 +58,8 @@ export async function historyOfOneCode(
   const { last, changedAt } = await read(route, start);
   if (changedAt !== null) {
     const why =
-      `entry ${changedAt} replaced the state machine, ` +
-      `and the archive has no snapshot between it and entry ${last}`;
+      `entry ${changedAt} replaced the state machine's code, ` +
+      `and the archive has no snapshot between that entry and entry ${last}`;
     throw new ScriptoriumError('SNAPSHOT_REFUSED', why);
   }
   while (start !== null) {
@@ -72,7 +72,10 @@ export async function historyOfOneCode(
   return { ...(await along(archive, start, last)), lastIndex: last };
 }
 
-/** Reads a route's log. Returns the index of its last entry, and of its last code upgrade (null if there is none). */
+/**
+ * Reads the log along `route`, which is the sequence of archive objects that leads to one moment. Returns the index of
+ * the last entry, and the index of the last code upgrade (null if there is none).
+ */
 async function findCodeUpgrade(
   archive: Archive,
   route: Route,
@@ -93,7 +96,7 @@ async function findCodeUpgrade(
   return { last, changedAt };
 }
 
-/** Returns the last index up to which a generation has every entry since its start. */
+/** Returns the last index that can be reached from a generation's start without a missing entry. */
 const lastReachableIndex = ({ start, segments }: Generation): number =>
   coverAfter(segments, start?.index ?? 0).at(-1)?.lastIndex ?? start?.index ?? 0;
 

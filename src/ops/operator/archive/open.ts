@@ -25,8 +25,10 @@ export interface ArchivePlace {
 }
 
 /**
- * Opens an archive, which the caller must close. Rejects with BAD_OPTION unless the arguments select exactly one
- * cluster, with WRONG_CLUSTER if the URL holds only other clusters' archives, and with STORE_FAILED.
+ * Opens an archive, which the caller must close. Rejects with:
+ * - BAD_OPTION unless the arguments select exactly one cluster;
+ * - WRONG_CLUSTER if the URL holds only other clusters' archives;
+ * - STORE_FAILED if the store cannot be read.
  */
 export async function openArchive({ url, keyFile, clusterId }: ArchivePlace): Promise<Archive> {
   const key = keyFile === undefined ? null : await readKeyFile(keyFile);
@@ -76,12 +78,12 @@ async function choose(store: Store, found: readonly string[], wanted: string | u
     choices.push(`${archive.url} (${end === undefined ? 'nothing to restore' : `up to ${describePoint(end)}`})`);
   }
   const several = `${store.url} has the archives of ${found.length} clusters`;
-  throw new ScriptoriumError('BAD_OPTION', `${several}; give one of these in its place: ${choices.join('; ')}`);
+  throw new ScriptoriumError('BAD_OPTION', `${several}; use one of these URLs instead: ${choices.join('; ')}`);
 }
 
 /**
- * Wraps a store so that reads, writes and listings are retried. `folders` is not retried: it is the first request, and
- * a wrong URL or wrong credentials should be reported at once.
+ * Wraps a store so that reads, writes and listings are retried. The method `folders` is not retried: it makes the first
+ * request to the store, and a wrong URL or wrong credentials should be reported immediately.
  */
 function withRetries(store: Store): Store {
   return {

@@ -1,7 +1,8 @@
 /**
  * Finds objects in an archive that hold the same log index but disagree about the entry. Overlap alone is normal, since
- * two leaders of one cluster may upload the same committed entries. Disagreement means that a copy of the cluster has
- * written to the archive too. Nothing in the archive shows which history is the real one, so restores must stop there.
+ * two leaders of one cluster may upload the same committed entries. Disagreement means that a second cluster, copied
+ * from this one, has written to the archive too. Nothing in the archive shows which history is the real one, so a
+ * restore must stop before the first disagreement.
  */
 
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
@@ -37,8 +38,8 @@ export async function disagreementsIn(
   signal?: AbortSignal,
 ): Promise<Disagreement[]> {
   const found: Disagreement[] = [];
-  // The object with the highest last index so far. Any overlap of the next object with earlier ones is also in this
-  // one.
+  // Of the objects seen so far, the one with the highest last index. Objects are visited in the order of their first
+  // index, so `furthest` contains every entry that the next object shares with any earlier object.
   let furthest: { readonly name: Name; entries?: readonly Entries[] } | undefined;
   for (const name of [...segments, ...snapshots].sort((one, other) => firstIn(one) - firstIn(other))) {
     if (furthest === undefined || lastIn(furthest.name) < firstIn(name)) {
@@ -92,8 +93,8 @@ const agree = (one: Entries, other: Entries): boolean =>
 function disagreement(point: Point, one: Name, other: Name): Disagreement {
   const message =
     `the archive has two histories: ${keyOf(one)} and ${keyOf(other)} differ at entry ${point.index}, ` +
-    'as if a copy of the cluster had written there; ' +
-    `move the copy's objects away, or restore with \`--until ${point.index - 1}\``;
+    'probably because a copy of the cluster has written to the same archive; ' +
+    `move the copy's objects out of the archive, or restore with \`--until ${point.index - 1}\``;
   return {
     ...point,
     names: [one, other],

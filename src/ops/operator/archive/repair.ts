@@ -16,7 +16,8 @@ import { type Contacts, findLeader } from '../control/members.ts';
 
 /**
  * Resolves with one message for each repaired object, which says what was wrong. Rejects with CHANGE_REFUSED if the
- * cluster does not write to this archive, and with NO_LEADER or STORE_FAILED. Repairs made before an error are kept.
+ * cluster does not write to this archive. May also reject with NO_LEADER or STORE_FAILED. Repairs that were made before
+ * an error are kept.
  */
 export async function repairArchive(
   archive: Archive,
@@ -26,11 +27,11 @@ export async function repairArchive(
   const { status } = await findLeader(contacts);
   const { configuration } = status;
   const index = archiveStats(status)?.progress?.index ?? null;
-  // A copy of the cluster must not put its objects into the original's archive.
+  // Only the cluster that holds the writer lock may repair. A copy of that cluster must not write to the archive.
   if (index === null || !(await isLockedBy(archive, status.incarnation)))
     throw new ScriptoriumError(
       'CHANGE_REFUSED',
-      'nothing was repaired, since the leader does not write to this archive; `status` says why',
+      'nothing was repaired, because the leader does not write to this archive; run `scriptorium status` to see why',
     );
   const members = {
     memberAddresses: membersOf(configuration).map(({ address }) => address),

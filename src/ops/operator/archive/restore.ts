@@ -8,7 +8,7 @@
  *
  * This folder holds the operator's tools for archives, built on src/ops/archive. route.ts chooses and reads the objects
  * that lead to a moment, and overlaps.ts detects conflicting histories. verify.ts, repair.ts and export.ts implement
- * the commands for those tasks. history.ts and restored-state.ts read an archive without making a cluster.
+ * the commands of the same names. history.ts and restored-state.ts read an archive without making a cluster.
  */
 
 import { stat } from 'node:fs/promises';
@@ -47,21 +47,21 @@ import { NewScribes, type ScribeLocation } from '../offline/new-scribes.ts';
 import { Route } from './route.ts';
 
 export interface RestoreOptions {
-  /** The moment to restore. Default: the end of the archive. It is ignored if the cluster file records an end. */
+  /** The moment to restore. Default: the end of the archive. Ignored if the cluster file already records a restore. */
   readonly until?: Until | undefined;
-  /** If true, nothing expires and no timer fires until an operator releases the new cluster. First host only. */
+  /** If true, nothing expires and no timer fires until an operator runs `release`. Used only on the first host. */
   readonly hold?: boolean | undefined;
   /** If true, continues when data blobs are damaged or missing. Reads of their records may fail in the new cluster. */
   readonly withoutLostDataBlobs?: boolean | undefined;
   readonly format?: FormatOptions;
   /**
-   * The new cluster's own archive. With tiering, it receives the data blobs if the disks are too small for them. First
-   * host only.
+   * The new cluster's own archive. With tiering, it receives the data blobs if the disks are too small for them. Used
+   * only on the first host.
    */
   readonly own?: { readonly setting: ArchiveSetting; readonly archive: Archive } | undefined;
   /**
-   * Signs a bundle for the new cluster, whose workers do not trust the old cluster's signatures. First host only: the
-   * other hosts find the signatures in the cluster file.
+   * Signs a bundle for the new cluster, whose workers do not trust the old cluster's signatures. Used only on the first
+   * host. The other hosts find the signatures in the cluster file.
    */
   readonly vouch?: ((code: Uint8Array) => Promise<string>) | undefined;
   /** Called with a description of the current step, and the fraction of that step that is done, from 0 to 1. */
@@ -79,7 +79,7 @@ export interface Restored {
   readonly codes: readonly MachineCode[];
   /** The ids of the data blobs that `withoutLostDataBlobs` has left out. */
   readonly lostDataBlobs: readonly number[];
-  /** Messages about damaged or missing objects that the restore could do without. */
+  /** Messages about damaged or missing objects that did not prevent the restore. */
   readonly warnings: readonly string[];
 }
 
@@ -88,7 +88,7 @@ export interface Restored {
  * older one. After any error, the directories are left blank.
  *
  * If the moment cannot be restored, rejects with BAD_OPTION (it is outside the archive), RANGE_GONE, CORRUPT or
- * WRONG_KEY, and the message suggests a moment that can. May also reject with STORE_FAILED, NOT_EMPTY, NO_DIRECT_IO,
+ * WRONG_KEY, and the message suggests another moment. May also reject with STORE_FAILED, NOT_EMPTY, NO_DIRECT_IO,
  * READ_ONLY, NO_SPACE or IO_ERROR.
  */
 export async function restoreFromArchive(
@@ -129,12 +129,14 @@ interface Parts {
 }
 
 /**
- * Returns the indexes of the poison entries up to `index` that the old cluster skipped only after `index`.
+ * Returns the indexes of the poison entries that lie at or before `index`, but whose skip entries lie after `index`.
  *
- * The command `skip` appends a skip entry, which tells workers to ignore an earlier poison entry. If the restored log
- * had the poison entry without its skip entry, the new state machines would crash again. No worker gets past a poison
- * entry before it is skipped, so the search can end at the next snapshot. An unreadable skip entry does no lasting
- * harm: the new cluster stops before the poison entry, and asks the operator for `skip`.
+ * `scriptorium skip` appends a skip entry, which tells workers to ignore an earlier poison entry. If the restored log
+ * had the poison entry without its skip entry, the new state machines would crash again.
+ *
+ * The search ends at the first snapshot at or after `index`. A worker made that snapshot, so all earlier poison entries
+ * had been skipped by then. Unreadable archive segments are ignored. If a skip entry is missed that way, the new
+ * cluster stops before the poison entry, and the operator must run `scriptorium skip` again.
  */
 async function lateSkips(
   archive: Archive,
@@ -144,8 +146,8 @@ async function lateSkips(
   signal?: AbortSignal,
 ): Promise<Index[]> {
   const end = snapshots.find((name) => name.index >= index)?.index ?? Number.POSITIVE_INFINITY;
-  // Also read the log segment just after that snapshot. A skip entry takes effect before it is applied, so it may
-  // follow a snapshot that is already past the poison entry.
+  // Also read the archive segment just after that snapshot. A worker obeys a skip entry before it applies the entries
+  // up to it, so the snapshot may lie between the poison entry and its skip entry.
   const names = coverAfter(segments, index).filter(({ firstIndex }) => firstIndex <= end + 1);
   const skipped = new Set<Index>();
   let done = 0;
@@ -159,8 +161,9 @@ async function lateSkips(
 }
 
 /**
- * Returns points near the end of the archive, which the index jump must go beyond. The log after the newest snapshot is
- * listed only where the old cluster itself has jumped, because any jump clears the entries before that.
+ * Returns points near the end of the archive, which the index jump must go beyond. Every jump is at least MIN_JUMP
+ * long, so it passes the entries that closely follow the newest snapshot anyway. Only the archive segments beyond that
+ * distance are listed. They exist if the old cluster has made an index jump of its own.
  */
 async function endsOf(
   archive: Archive,
@@ -177,7 +180,7 @@ async function endsOf(
 
 /**
  * Returns the total size of a snapshot's data blobs and of later data blobs up to the id `end`. The snapshot's data
- * blobs are looked up one by one, because a listing might have to pass years of dead data blobs between them.
+ * blobs are looked up one by one, because a listing could include years' worth of dead data blobs between their ids.
  */
 async function dataBlobBytes(archive: Archive, { live, through }: SnapshotDataBlobs, end: Index, signal?: AbortSignal) {
   let sum = 0;
@@ -190,7 +193,10 @@ async function dataBlobBytes(archive: Archive, { live, through }: SnapshotDataBl
   return sum;
 }
 
-/** The share of a disk that data blobs may fill with tiering. The running cluster would at once evict any more. */
+/**
+ * With tiering, data blobs are restored to the scribes only if they fill at most this fraction of a disk. If they took
+ * more, the running cluster would immediately evict them to the archive.
+ */
 const WARM_SHARE = 0.5;
 
 /**
@@ -209,8 +215,8 @@ export async function shouldRestoreCold(
   if (dataBlobBytes <= spaceBytes) return false;
   throw new ScriptoriumError(
     'NO_SPACE',
-    `the named logs need ${formatBytes(dataBlobBytes)}, and a scribe has ${formatBytes(spaceBytes)}; ` +
-      'make the cluster with --archive URL --archive-tiering on, and they go to its own archive',
+    `the named logs need ${formatBytes(dataBlobBytes)}, but a scribe has only ${formatBytes(spaceBytes)} free; ` +
+      "add `--archive URL --archive-tiering on` to restore them into the new cluster's own archive",
   );
 }
 
@@ -233,7 +239,7 @@ class RestoreAttempt {
   readonly #warnings: string[] = [];
   #isDead = (_id: number): boolean => false;
   #isCold = false;
-  /** In a cold restore, the out-of-line values collected so far for the data blob that the log is currently filling. */
+  /** In a cold restore (see `#placeDataBlobs`), the data blob that is being rebuilt from out-of-line values. */
   #open: { readonly id: number; readonly parts: Uint8Array[] } | null = null;
   #last: EntryId = ORIGIN;
   #millis = 0;
@@ -261,7 +267,7 @@ class RestoreAttempt {
       lostDataBlobs: [...this.#lostDataBlobs],
       codes: [...this.#codes.values()],
       warnings: [
-        ...route.faults.map(({ message }) => `${message}; other objects had the same data`),
+        ...route.faults.map(({ message }) => `${message}; the same data was read from other objects`),
         ...this.#warnings,
       ],
     };
@@ -309,14 +315,15 @@ class RestoreAttempt {
   }
 
   /**
-   * Rebuilds data blobs from the out-of-line values in the log, for a cold restore. The old archive may have its newest
-   * values only in the log, and the new scribes will ignore those values because their data blobs are cold.
+   * In a cold restore, adds a batch's out-of-line value to the data blob that is being rebuilt for the new archive. The
+   * old archive may have its newest values only in the log. Copying the log is not enough to keep them, because the new
+   * scribes ignore values that belong to cold data blobs.
    */
   async #gatherOutOfLineValue({ kind, place, bytes }: Batch): Promise<void> {
     if (kind !== 'outOfLineValue' || place === undefined || place.length === 0) return;
     if (place.dataBlob !== this.#open?.id) await this.#putOpenDataBlob();
-    // Fill the part before this value with zeros. If the snapshot needs that part, the whole data blob is already
-    // copied.
+    // The log may start in the middle of a data blob, so pad the start with zeros. The padding is never read: if the
+    // snapshot needs the earlier values, the whole data blob was already copied, and `#open` is discarded.
     this.#open ??= { id: place.dataBlob, parts: [Buffer.alloc(place.offset)] };
     this.#open.parts.push(Buffer.from(bytes.subarray(STUB_BYTES, STUB_BYTES + place.length)));
   }
@@ -326,8 +333,8 @@ class RestoreAttempt {
     const { own, signal } = this.#parts.options;
     this.#open = null;
     if (open === null || this.#dataBlobs.has(open.id)) return;
-    // If the data blob is lost and the log has only its later values, do not store zeros in place of the earlier
-    // values.
+    // If the data blob is lost and the log has only its later values, store nothing. Otherwise readers would get the
+    // zero padding in place of the earlier values.
     if (this.#lostDataBlobs.has(open.id) && open.parts[0]!.length > 0) return;
     await own?.archive.putOnlyCopy(open.id, open.parts, signal);
     this.#dataBlobs.add(open.id);
@@ -335,11 +342,12 @@ class RestoreAttempt {
 
   /**
    * Decides whether this is a cold restore, which puts the data blobs in the new archive instead of on the scribes.
-   * Other hosts follow the first host's decision. A data blob's id is a log index, so `end` bounds the ids to count.
+   * Other hosts follow the first host's decision.
    */
   async #placeDataBlobs(dataBlobs: SnapshotDataBlobs): Promise<void> {
     const { archive, route, cluster, locations, options } = this.#parts;
     const { snapshot, segments } = route.plan();
+    // A data blob's id is a log index, so no restored data blob has an id above `end`.
     const end = segments.at(-1)?.lastIndex ?? snapshot?.index ?? 0;
     const bytes = await dataBlobBytes(archive, dataBlobs, end, options.signal);
     this.#isCold =
@@ -363,7 +371,10 @@ class RestoreAttempt {
     if (isFault(bytes)) {
       if (bytes.code !== 'CORRUPT' && bytes.code !== 'RANGE_GONE') throw bytes;
       if (options.withoutLostDataBlobs !== true)
-        throw new ScriptoriumError(bytes.code, `${bytes.message} (--without-lost-data-blobs restores all the rest)`);
+        throw new ScriptoriumError(
+          bytes.code,
+          `${bytes.message} (add --without-lost-data-blobs to restore everything else)`,
+        );
       this.#lostDataBlobs.add(id);
       this.#warnings.push(bytes.message);
       return;
@@ -373,7 +384,7 @@ class RestoreAttempt {
     this.#dataBlobs.add(id);
   }
 
-  /** Copies a bundle. An unreadable bundle only causes a warning, because a worker can be started with that code. */
+  /** Copies a bundle. An unreadable bundle only causes a warning: the operator can start a worker with that code. */
   async #copyBundle(code: MachineCode | null | undefined): Promise<void> {
     if (!hasBundle(code) || this.#codes.has(code.hash)) return;
     const { archive, cluster, scribes, options } = this.#parts;
@@ -399,13 +410,13 @@ class RestoreAttempt {
       if (cluster.restored.id.index === id.index && cluster.restored.id.term === id.term) return cluster.restored;
       throw new ScriptoriumError(
         'WRONG_CLUSTER',
-        `${archive.url} has another entry ${id.index} than the cluster began with`,
+        `entry ${id.index} in ${archive.url} differs from the entry to which the first host restored the cluster`,
       );
     }
-    const progress = (share: number): void => options.progress?.('checking what came after it', share);
+    const progress = (share: number): void => options.progress?.('checking the log after the restored moment', share);
     const skipped = await lateSkips(archive, route.generation, id.index, progress, options.signal);
-    // The old cluster's indexes may have jumped after this entry, so the new jump must also pass the end of its
-    // archive.
+    // The old cluster may have made an index jump of its own after this entry. So the new jump must pass the end of the
+    // old archive, and not only this entry.
     const known = [
       { index: id.index, millis: this.#millis },
       ...(await endsOf(archive, route.generation, options.signal)),
@@ -422,7 +433,10 @@ class RestoreAttempt {
   }
 }
 
-/** Replaces a configuration entry. The old one would point servers at the old members and at the old archive. */
+/**
+ * Rewrites a configuration entry to name the new members, and returns any other batch unchanged. The original entry
+ * would point servers at the old members and at the old archive.
+ */
 const withMembers = (batch: Batch, cluster: ClusterFile): Batch =>
   batch.kind === 'configuration' ? encodeConfigurationBatch(batch, firstMembers(cluster)) : batch;
 
@@ -437,7 +451,7 @@ function* openingEntries(
   const { id, skipped = [], archive, coldThrough } = cluster.restored;
   const { index, term } = firstEntry(cluster);
   let firstIndex = id.index + 1;
-  // Keep the old log's time. This machine's clock may be wrong, so only the running cluster may advance the time.
+  // Reuse the old log's last timestamp. This host's clock may be wrong, so only the running cluster advances the time.
   const next = () => ({ term, firstIndex: firstIndex++, timestampMillis: lastMillis });
   const own = archive ? { archive, ...(coldThrough && { coldThrough }) } : ({ wasRestored: true } as const);
   yield encodeConfigurationBatch(next(), { ...firstMembers(cluster), ...own });

@@ -1,8 +1,9 @@
 /**
- * A route is the sequence of objects that a restore reads to reach one moment: a snapshot, and then the segments (the
- * archive's objects with log entries) after it. If an object turns out to be damaged, the route is planned again
- * without that object. If no other objects have the same data, the route fails. It never silently ends before the
- * moment.
+ * A route is the sequence of objects that a restore reads from the archive: a snapshot, and then the segments (objects
+ * with log entries) after it. It ends at the "moment" (`until`), which is the log index or time to restore to.
+ *
+ * If an object turns out to be damaged, the route is planned again without that object. If no other objects have the
+ * same data, the route fails. It never silently ends before the moment.
  */
 
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
@@ -33,8 +34,8 @@ export class Route {
   #earliest: SnapshotName | null;
 
   /**
-   * Lists the archive and returns the route to `until`. The default is the last listed entry, even if the objects at
-   * the end are damaged. Such a route fails instead of restoring less.
+   * Lists the archive and returns the route to `until`. By default, `until` is the last entry in the listing, even if
+   * the newest objects are damaged. The route then fails instead of restoring an older state.
    */
   static async to(archive: Archive, until: Until | undefined, signal?: AbortSignal): Promise<Route> {
     return new Route(archive, await archive.lister(signal).generationAt(until), until, signal);
@@ -125,7 +126,7 @@ export class Route {
     if (first === undefined) return batches;
     if (first.firstIndex !== last.index + 1 || first.term < last.term)
       return new ScriptoriumError('CORRUPT', `the batch at ${first.firstIndex} does not follow entry ${last.index}`);
-    // A data blob's id is the index of the entry that opened it, so these batches need no data blob beyond `end`.
+    // A data blob's id is the index of the entry that opened it, so these batches need no data blob with an id > `end`.
     const end = lastIndex(batches.at(-1)!);
     return (await takeDataBlobs?.(segment.dataBlobs.filter((id) => id <= end))) ?? batches;
   }
@@ -138,6 +139,6 @@ export class Route {
 export const missingPart = (name: SnapshotName): ScriptoriumError =>
   new ScriptoriumError('CORRUPT', `a part of ${keyOf(name)} is missing from the archive`);
 
-/** Returns the highest index in any name of a generation, including the names of incomplete snapshots. */
+/** Returns the highest log index in the names of a generation's objects, including its incomplete snapshots. */
 export const lastListed = ({ segments, snapshots, incompleteSnapshots }: Generation): number =>
   Math.max(segments.at(-1)?.lastIndex ?? 0, snapshots.at(-1)?.index ?? 0, incompleteSnapshots.at(-1)?.index ?? 0);

@@ -33,14 +33,17 @@ export interface VerifyOptions {
   readonly progress?: (step: string, share: number) => void;
 }
 
-/** Verifies an archive. The cluster may upload and run retention meanwhile. Rejects with WRONG_KEY or STORE_FAILED. */
+/**
+ * Verifies an archive. The cluster may keep uploading objects and deleting expired ones during the check. Rejects with
+ * WRONG_KEY or STORE_FAILED.
+ */
 export async function verifyArchive(archive: Archive, { progress }: VerifyOptions = {}): Promise<Verified> {
   const newest = await archive.lister().generationAt();
   await archive.checkKey(newest);
   const check = new ArchiveCheck(archive);
   const endMillis = newest.segments.at(-1)?.lastMillis ?? newest.start?.millis ?? 0;
   let startMillis: number | undefined;
-  // Progress is measured in log time and not in indexes, because indexes jump after a restore.
+  // Progress is measured by the entries' timestamps and not by their indexes, because indexes jump after a restore.
   const reached = (millis: number): void => {
     startMillis ??= millis - 1;
     progress?.('checking the archive', Math.min(1, (millis - startMillis) / Math.max(1, endMillis - startMillis)));
@@ -50,8 +53,8 @@ export async function verifyArchive(archive: Archive, { progress }: VerifyOption
 }
 
 /**
- * Shrinks a listing without changing its spans and holes. Adjacent or overlapping segments are merged, and only the
- * snapshots that begin a span are kept.
+ * Shrinks a list of objects to save memory, without changing its holes or its spans (the restorable ranges of entries).
+ * Adjacent or overlapping segments are merged, and only the snapshots that begin a span are kept.
  */
 function condensed(names: Restorable): Restorable {
   const segments: SegmentName[] = [];
@@ -65,7 +68,7 @@ function condensed(names: Restorable): Restorable {
   return { segments, snapshots: names.snapshots.filter(({ index }) => starts.has(index)) };
 }
 
-/** Checks an archive one generation at a time, so its memory grows with the number of faults, not with the archive. */
+/** Checks an archive one generation at a time, so that memory use depends on the faults, not on the archive's size. */
 class ArchiveCheck {
   /** The objects that cannot be used, because they or their data blobs are faulty, each with its error. */
   readonly failed = new Map<SegmentName | SnapshotName, ScriptoriumError>();
@@ -125,8 +128,8 @@ class ArchiveCheck {
   async segment(name: SegmentName): Promise<undefined> {
     this.#hasFirstEntry ||= name.firstIndex === 1;
     const { batches, dataBlobs } = await this.#archive.getSegment(name);
-    // Retention keeps a segment that straddles the oldest snapshot, but deletes the data blobs that were dead at that
-    // snapshot. Their absence is not a fault.
+    // A segment may have entries from both before and after the oldest snapshot. Retention keeps such a segment, but
+    // deletes the data blobs that were already dead at that snapshot. Their absence is not a fault.
     const isDead = this.#oldest === null || this.#hasFirstEntry ? () => false : deadBy(this.#oldest);
     for (const id of dataBlobs) if (!isDead(id)) await this.#dataBlob(id);
     for (const { codeUpgrade } of batches) await this.#bundle(codeUpgrade?.to);
@@ -172,7 +175,7 @@ class ArchiveCheck {
     return checking;
   }
 
-  /** Checks a bundle. A faulty bundle is reported, but shortens no span, because a restore can succeed without it. */
+  /** Checks a bundle. A faulty bundle is reported, but causes no hole, because a restore can work without it. */
   async #bundle(code: MachineCode | null | undefined): Promise<void> {
     if (!hasBundle(code) || this.#bundles.has(code.hash)) return;
     const checking = orFault(checkedBundle(this.#archive, code.hash).then(() => null));

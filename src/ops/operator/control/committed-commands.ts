@@ -4,8 +4,9 @@
  *
  * Reading the log is not enough. A call that a client has retried can be in the log twice, and only one of the two
  * entries takes effect. Workers detect such repeats with their table of client sessions. So the feed runs the same
- * session code as a worker (`CommandReader`). To start in the middle of the log, it must first load that table from a
- * snapshot. `Feed` chooses the starting point, and starts again if the scribes drop entries that it still needs.
+ * session code as a worker (see `CommandReader`). To start in the middle of the log, the feed must first load that
+ * table from a snapshot. `Feed` chooses the starting point, and chooses a new one if the scribes drop entries that it
+ * still needs.
  */
 
 import { pause } from '../../../base/clock.ts';
@@ -52,8 +53,8 @@ export interface CommittedSnapshot {
   /** The timestamp of the entry `index`. */
   readonly timestampMillis: number;
   /**
-   * The pieces that the state machine's `snapshot` has yielded, as its `restore` takes them. They can be iterated only
-   * once.
+   * The pieces that the state machine's `snapshot` has yielded, in the form that its `restore` takes. They can be
+   * iterated only once.
    */
   readonly pieces: Iterable<Uint8Array>;
 }
@@ -83,15 +84,15 @@ export interface CommittedOptions {
    */
   readonly since?: number | Date;
   /**
-   * Keep waiting for new commands, and for scribes that do not answer. Otherwise the feed ends after the commands that
-   * are committed when it starts.
+   * If true, the feed keeps waiting for new commands, and for scribes that do not answer. If false, the feed ends after
+   * the commands that were committed when it started.
    * @defaultValue false
    */
   readonly live?: boolean;
   /**
    * Called, and awaited, if wanted commands have been dropped from the log and cannot be read from an archive. That can
-   * happen at the start, or when the reader has fallen far behind. Replace your copy of the data with this state; the
-   * feed then continues with the commands after it. The whole snapshot is in memory during the call.
+   * happen at the start, or when the reader has fallen far behind. Replace your copy of the data with `snapshot`. The
+   * feed then continues with the commands after the snapshot. The whole snapshot is in memory during the call.
    * @defaultValue none: RANGE_GONE is thrown
    */
   readonly onSnapshot?: (snapshot: CommittedSnapshot) => void | Promise<void>;
@@ -119,16 +120,16 @@ const checkOptions = optionsCheck<CommittedOptions>({
 
 const RETRY_MILLIS = 200;
 /**
- * How often to try to start reading. An attempt can fail because a connection breaks, or because a snapshot is dropped
- * after it was listed.
+ * How many times to try to start reading. An attempt can fail because a connection breaks, or because a snapshot is
+ * dropped after it was listed.
  */
 const ATTEMPTS = 3;
 
 /**
  * Yields each command that took effect, once and in order. Commands that an operator has told the workers to skip are
  * yielded too. The feed reads from the scribes, and from the cluster's archive for entries that the scribes have
- * dropped, so it puts no load on the workers. To continue later, remember the last index, and pass the next one as
- * `from`.
+ * dropped, so it puts no load on the workers. To continue later, remember the `index` of the last command, and pass
+ * `index + 1` as `from`.
  * @example
  *   const where = { clusterId: cluster.clusterId, scribes: ['127.0.0.1:7101'] };
  *   for await (const { index, command } of committedCommands({ ...where, from: 100 })) console.log(index, command);
@@ -167,12 +168,15 @@ class Feed {
   readonly #scribes: StatusWatch;
   /** The first entry that the caller still wants. Undefined means the first entry that the scribes have. */
   #from: Index | undefined;
-  /** The last entry that the caller had read before this feed started. It may come from before a restore. */
+  /**
+   * The last entry that the caller had read before this feed started. If the cluster was restored since then, this
+   * entry may be lost (see `whyLost`).
+   */
   #knownIndex: Index;
   /** The last entry to read: the commit index at the start, or infinity for a live feed. Undefined until known. */
   #end: Index | undefined;
   #archive: Archive | null = null;
-  /** The error with which the archive has failed. While it is set, the archive is not tried again. */
+  /** Why reading the archive has failed, or null. While this is set, the archive is not tried again. */
   #archiveFault: string | null = null;
 
   constructor(access: Access, options: CommittedOptions) {
@@ -202,8 +206,8 @@ class Feed {
       if (beginning === null) return;
       this.#peers.keepOnly([]);
       const { reader, replacement } = beginning;
-      // After `onSnapshot`, the caller needs every command after the snapshot, even ones that it has been given before.
-      // That happens if the reachable scribes have only an older snapshot.
+      // After `onSnapshot`, the caller needs every command after the snapshot. If the reachable scribes have only an
+      // old snapshot, this includes commands that the caller has been given before.
       this.#from = Math.max(replacement === null ? (this.#from ?? 0) : 0, reader.last.index + 1);
       if (replacement !== null) {
         this.#knownIndex = 0;
@@ -241,15 +245,19 @@ class Feed {
       if (this.#isAborted) return;
       if (!isScriptoriumError(error)) throw error;
       this.#archiveFault = error.message;
-      throw new ScriptoriumError('RANGE_GONE', `the archive fails after entry ${reader.last.index}: ${error.message}`);
+      throw new ScriptoriumError(
+        'RANGE_GONE',
+        `cannot read the archive after entry ${reader.last.index}: ${error.message}`,
+      );
     }
     const end = { until: this.#end ?? 0, signal: this.#options.signal };
     yield* readClusterLog(this.#access, this.#scribes.addresses, reader.last, end);
   }
 
   /**
-   * Tries to start from a snapshot that is not older than the entry `from`. That loses nothing if the entries from
-   * `from` up to the snapshot are not commands, for example state hashes. Returns null if one of them may be a command.
+   * Tries to start from a snapshot that already includes the entry `from`. This skips the entries from `from` to the
+   * end of the snapshot, which is harmless if none of them is a command. They may be state hashes, for example. Returns
+   * null if one of them may be a command.
    */
   async #beginAfter(snapshot: Snapshot, scribes: readonly string[], from: Index): Promise<Beginning | null> {
     const { since, signal } = this.#options;
@@ -257,7 +265,7 @@ class Feed {
     try {
       await reader.restore(snapshot, readSnapshot(this.#access, scribes, snapshot, signal), false);
     } catch (error) {
-      if (isScriptoriumError(error)) return null; // the caller can still try the archive or a newer snapshot
+      if (isScriptoriumError(error)) return null; // `#begin` can still try the archive or a newer snapshot
       throw error;
     }
     return reader.lastCommandIndex < from ? { reader, replacement: null } : null;
@@ -302,9 +310,13 @@ class Feed {
   }
 
   /**
-   * Chooses the starting point. In order of preference, it is: a snapshot before the first wanted entry, or the start
-   * of the log; a later snapshot that skips no command; the archive; the newest snapshot, which is then passed to
-   * `onSnapshot`. Throws RANGE_GONE if none of these is possible.
+   * Chooses the starting point. In order of preference, that is:
+   * 1. a snapshot before the first wanted entry, or the start of the log;
+   * 2. a later snapshot, if starting there skips no command;
+   * 3. the archive;
+   * 4. the newest snapshot, which is then passed to `onSnapshot`.
+   *
+   * Throws RANGE_GONE if none of these is possible.
    */
   async #begin(): Promise<Beginning> {
     const { since, signal, onSnapshot } = this.#options;
@@ -319,8 +331,9 @@ class Feed {
     if (logStart.index === 0) return { reader, replacement: null };
     const scribes = answers.map(({ address }) => address);
     const snapshots = (await listSnapshots(this.#access, scribes, signal)).map(({ snapshot }) => snapshot);
-    // Find the newest snapshot before the wanted commands after which the log can still be read. A scribe that lags
-    // behind the start of the furthest scribe's log does not count, because there would be a gap after its entries.
+    // Find the newest snapshot that lies before the wanted commands, and whose following entries some scribe still has.
+    // Ignore a scribe whose committed entries end before the log of the most advanced scribe begins, because there
+    // would be a gap between the two logs.
     const current = answers.filter(({ status }) => status.commitIndex >= logStart.index);
     const earliest = Math.min(...current.map(({ status }) => status.logStart.index));
     const before = snapshots.find(
@@ -343,11 +356,11 @@ class Feed {
     const snapshot = before ?? (onSnapshot === undefined ? undefined : snapshots[0]);
     if (snapshot === undefined) {
       const wanted = since === undefined ? `entry ${from}` : `commands since ${new Date(since).toISOString()}`;
-      const remedy = 'pass `onSnapshot` to begin again from a snapshot';
+      const remedy = 'pass `onSnapshot` to restart from a snapshot';
       const archive = this.#archiveFault === null ? '' : `, and the archive does not help (${this.#archiveFault})`;
       throw new ScriptoriumError(
         'RANGE_GONE',
-        `the log starts after entry ${earliest}, without ${wanted}${archive}; ${remedy}`,
+        `the log starts after entry ${earliest}, so it no longer has ${wanted}${archive}; ${remedy}`,
       );
     }
     const blocks = await reader.restore(snapshot, readSnapshot(this.#access, scribes, snapshot, signal), !before);
@@ -358,14 +371,14 @@ class Feed {
 
 /**
  * Returns an error if `batch` marks a restore that has lost the entry `index`; otherwise null. A restored cluster skips
- * the indexes that the old cluster may have used. A caller that has read such an index therefore holds commands that
- * are not part of the restored history.
+ * the indexes that the old cluster may have used. If the feed's caller has read a skipped index, it read that entry
+ * from the old cluster, and so has commands that are not part of the restored history.
  */
 function whyLost(index: Index, { restored, firstIndex }: Batch): ScriptoriumError | null {
   if (restored === undefined || index <= restored.lastIndex || index >= firstIndex) return null;
   return new ScriptoriumError(
     'RANGE_GONE',
-    `the cluster was restored up to entry ${restored.lastIndex}, so entry ${index} is lost; undo what you have read after that and go on from ${restored.lastIndex + 1}, or begin again`,
+    `the cluster was restored up to entry ${restored.lastIndex}, so entry ${index} is lost; undo all that you have read after entry ${restored.lastIndex} and continue from entry ${restored.lastIndex + 1}, or start over`,
   );
 }
 
@@ -377,8 +390,8 @@ async function acknowledgedIndex(access: Access, answers: readonly FoundScribe[]
   const statuses = answers.map(({ status }) => status).sort((one, other) => other.term - one.term);
   const leader = statuses.find((status) => status.leader !== null)?.leader;
   const [asked] = await askEach(leader ? [leader.address] : [], access);
-  // A leader that refuses this reader may have acknowledged more than the scribes know, so that is an error. But if a
-  // server of another cluster answers at that address, the leader is gone.
+  // If the leader refuses to answer this reader, throw: the leader may have acknowledged more than the scribes know.
+  // WRONG_CLUSTER is the exception. It means that another cluster's server has the address, so the leader is gone.
   if (isRefusal(asked?.refusal) && asked.refusal.code !== 'WRONG_CLUSTER') throw asked.refusal;
   const led = asked && workerIn(asked);
   return Math.max(led?.commitIndex ?? 0, ...statuses.map(({ commitIndex }) => commitIndex));
@@ -415,7 +428,8 @@ class CommandReader {
 
   /**
    * Loads the table of sessions from the start of a snapshot, and returns the blocks that were read. With `isWhole` it
-   * reads all blocks. Otherwise it tries to decode the table after 1, 2, 4, 8 … blocks, and stops when that succeeds.
+   * reads all blocks. Otherwise it reads only as far as the table, whose length is unknown: it tries to decode the
+   * table after 1, 2, 4, 8 … blocks, and stops when that succeeds.
    */
   async restore(snapshot: Snapshot, source: AsyncIterable<Uint8Array>, isWhole: boolean): Promise<Uint8Array[]> {
     const blocks: Uint8Array[] = [];

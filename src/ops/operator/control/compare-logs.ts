@@ -1,6 +1,7 @@
 /**
  * Compares the committed log entries of all scribes, byte by byte. Committed entries are identical on all scribes, so
- * any difference is a fault. No other check finds such a fault before someone reads from the faulty scribe.
+ * any difference is a fault. Without this comparison, such a fault would go unnoticed until the entry is read from the
+ * faulty scribe.
  */
 
 import { isScriptoriumError } from '../../../base/errors.ts';
@@ -11,7 +12,7 @@ import { askEach, scribeIn } from '../../../net/rpc/status-queries.ts';
 import type { Access } from '../../../net/security.ts';
 import type { ScribeStatus } from '../../../net/status/status.ts';
 
-/** Scribes may drop entries during a comparison, which then starts again. This is the limit on all attempts. */
+/** Maximum number of attempts. A comparison must start again if a scribe drops entries that it was about to read. */
 const ATTEMPTS = 5;
 
 interface ComparedScribe {
@@ -26,7 +27,7 @@ interface ComparedScribe {
 }
 
 export interface ComparedLogs {
-  /** The entries up to this index were not compared: a scribe has dropped them, since a snapshot replaces them. */
+  /** The entries up to this index were not compared, because a scribe has dropped them after a snapshot. */
   readonly droppedIndex: number;
   readonly commitIndex: number;
   readonly scribes: readonly ComparedScribe[];
@@ -60,7 +61,7 @@ async function advance(reading: Reading, commitIndex: number): Promise<void> {
 
 const sameBytes = (left: Batch, right: Batch): boolean => Buffer.compare(left.bytes, right.bytes) === 0;
 
-/** Returns the version of the next batch that the most scribes have. */
+/** Returns the next batch. If the scribes disagree about its bytes, returns the version that is most common. */
 function prevailing(readings: readonly Reading[]): Batch {
   const batches = readings.flatMap(({ next }) => next ?? []);
   const votes = (batch: Batch): number => batches.filter((other) => sameBytes(batch, other)).length;

@@ -1,4 +1,4 @@
-/** Finds out in which zones the scribes are, and whether a membership change would make a zone's loss more harmful. */
+/** Finds the zone of each scribe, and checks whether a membership change would make the loss of a zone more harmful. */
 import type { MembershipChange } from '../../../core/membership.ts';
 import { membersOf } from '../../../core/quorum.ts';
 import { whyWorse, type ZoneOf } from '../../../core/zones.ts';

@@ -1,6 +1,6 @@
 /**
- * Opens the history of a cluster (see history.ts), either from a stopped scribe's directory or from the running
- * cluster. If the start of the log was dropped, the history begins with a snapshot.
+ * Opens the history of a cluster, which is its log entries (see history.ts), from a stopped scribe's directory or from
+ * the running cluster. If the start of the log was dropped, the history begins with a snapshot.
  */
 
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
@@ -102,7 +102,7 @@ const continued = ({ start, batches }: ArchivedHistory, access: Access, addresse
   },
 });
 
-/** Returns the history that the scribes still keep: their oldest snapshot that the log continues, and that log. */
+/** Returns the history that the scribes keep: the oldest snapshot that reaches `logStart`, and the log after it. */
 async function keptHistory(
   access: Access,
   addresses: readonly string[],

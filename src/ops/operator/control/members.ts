@@ -1,8 +1,8 @@
 /**
- * Finds the leader of a running cluster, and changes the cluster's members, even if the leader changes meanwhile.
+ * Finds the leader of a running cluster, and changes the cluster's members. A change completes even across a failover.
  *
- * This folder has the operations that an operator performs on a cluster. They run outside the servers, mostly in the
- * command line, and most of them start with `findLeader`. The other files:
+ * This folder has the operations that an operator performs on a cluster. They run outside the servers, mostly in
+ * `scriptorium` commands, and most of them start with `findLeader`. The other files:
  * - snapshots.ts, upgrade-code.ts, reload.ts and skip.ts make the cluster take a snapshot, change code or skip an
  *   entry.
  * - layout.ts checks a membership change against the scribes' zones.
@@ -33,7 +33,8 @@ import type { IndexedConfiguration, ScribeStatus, WorkerStatus } from '../../../
 import { Client } from '../../../node/client/client.ts';
 
 /**
- * The id and TLS settings of a cluster, and the `host:port` of some of its servers, through which the rest is found.
+ * The id and TLS settings of a cluster, and the `host:port` of some of its servers. The other servers are found through
+ * the listed ones.
  */
 export interface Contacts extends Access {
   readonly scribes: readonly string[];
@@ -45,7 +46,7 @@ export interface Leader {
   readonly status: WorkerStatus;
 }
 
-/** Milliseconds to look for a leader, because an election may be in progress. */
+/** How long `findLeader` keeps trying by default. It retries because an election may be in progress. */
 const TIMEOUT_MILLIS = 5_000;
 const POLL_MILLIS = 50;
 
@@ -53,14 +54,14 @@ const POLL_MILLIS = 50;
 const OUTCOME_UNKNOWN: ReadonlySet<ErrorCode> = new Set(['LEADERSHIP_LOST', 'CONNECTION_LOST', 'UNREACHABLE']);
 
 /**
- * Finds the leader, retrying for up to `timeoutMillis`. Then it rejects with NO_LEADER, or with UNREACHABLE if no
- * server answers. If the servers or the leader refuse the caller, it rejects with their error.
+ * Finds the leader, retrying for up to `timeoutMillis`. After that time it rejects with NO_LEADER, or with UNREACHABLE
+ * if no server answers. If the servers or the leader refuse the caller, it rejects with their error.
  */
 export async function findLeader(contacts: Contacts, timeoutMillis = TIMEOUT_MILLIS): Promise<Leader> {
   const { scribes, workers } = contacts;
   const end = systemClock.now() + timeoutMillis;
   for (;;) {
-    // First ask the known servers who leads. Then ask those workers themselves, since the answers may be out of date.
+    // First ask the known servers which worker leads. Their answers may be out of date, so then ask the named workers.
     const answers = await askEach([...scribes, ...workers.map(workerAt)], contacts);
     checkAdmitted(answers);
     const addresses = new Set(
@@ -70,8 +71,8 @@ export async function findLeader(contacts: Contacts, timeoutMillis = TIMEOUT_MIL
     const leader = leaderAmong(asked.flatMap((one) => workerIn(one) ?? []));
     const at = asked.find(({ status }) => status === leader);
     if (leader !== null && at !== undefined) {
-      // In a node, the scribe and the worker share a port, and the worker's address needs the mark that `workerAt`
-      // adds.
+      // If the worker shares its port with a scribe, as in a node, keep the suffix `/worker` that `workerAt` has added.
+      // Without that suffix, the address would reach the scribe.
       const sharesPort = namesWorker(leader.leader?.address ?? '');
       return { address: sharesPort ? at.address : hostAndPort(at.address), status: leader };
     }
@@ -84,12 +85,12 @@ function nobodyLeads(asked: readonly Asked[]): ScriptoriumError {
   return asked.some(({ status }) => status !== null)
     ? new ScriptoriumError(
         'NO_LEADER',
-        'no worker leads: start a worker, and see that a vote quorum of the scribes runs, a majority if no other is configured',
+        'no worker leads: start a worker, and check that a vote quorum (by default a majority) of scribes is running',
       )
     : (refusalAmong(asked) ??
         new ScriptoriumError(
           'UNREACHABLE',
-          `nobody answers at ${asked.map(({ address }) => hostAndPort(address)).join(', ')}`,
+          `no server answers at ${asked.map(({ address }) => hostAndPort(address)).join(', ')}`,
         ));
 }
 
@@ -123,7 +124,7 @@ export interface MetScribe {
   readonly status: ScribeStatus;
 }
 
-/** Returns the configuration with updated addresses of those scribes that answered at a new address. */
+/** Returns the configuration, with the new address of each scribe that answered at an address other than its own. */
 function whereMet(configuration: IndexedConfiguration, met: readonly MetScribe[]): IndexedConfiguration {
   return met.reduce((known, { address, status: { scribeId, storageUuid } }) => {
     return withAddress(known, { scribeId, storageUuid, address }) ?? known;
@@ -141,12 +142,12 @@ export async function movedScribe(
   const status = await askStatus(address, access);
   const found = isScribe(status) ? `scribe ${status.scribeId}` : `worker ${status.workerId}`;
   if (!isScribe(status) || status.scribeId !== scribeId)
-    throw new ScriptoriumError('BAD_OPTION', `${found} is at ${address}, not scribe ${scribeId}`);
+    throw new ScriptoriumError('BAD_OPTION', `the server at ${address} is ${found}, not scribe ${scribeId}`);
   const { storageUuid, configuration } = status;
   if (!isMember(configuration, storageUuid))
     throw new ScriptoriumError(
       'BAD_OPTION',
-      `${found} at ${address} has a disk that is no member; see \`members replace\``,
+      `${found} at ${address} has a disk that does not belong to a member; use \`scriptorium members replace\` instead`,
     );
   return { scribeId, storageUuid, address };
 }
@@ -156,7 +157,7 @@ type Part = 'voter' | 'joining' | 'leaving';
 
 export interface Member extends ScribeMember {
   readonly part: Part;
-  /** Status of the scribe at this member's address, which may be a different scribe by now; null without an answer. */
+  /** The status of the scribe at this member's address; null if none answered. It may be a different scribe by now. */
   readonly status: ScribeStatus | null;
   /** The error message if a server at this address has refused to give its status; otherwise null. */
   readonly refusal: string | null;
@@ -180,29 +181,33 @@ export async function describeMembers(access: Access, configuration: IndexedConf
 
 export const isChanging = (configuration: IndexedConfiguration): boolean => !isStable(configuration);
 
-/** Returns the scribe at `address` as a new member. Accepts a current member, so that a change can be repeated. */
+/**
+ * Returns the scribe at `address` as a member to be added. Rejects unless that scribe is a non-voter. A scribe that is
+ * already a member is accepted too, so that a change can be repeated.
+ */
 export async function nonVoterAt(
   address: string,
   access: Access,
   configuration: IndexedConfiguration,
 ): Promise<ScribeMember> {
   const status = await askStatus(address, access);
-  if (!isScribe(status)) throw new ScriptoriumError('BAD_OPTION', `${address} is a worker, ${status.workerId}`);
+  if (!isScribe(status))
+    throw new ScriptoriumError('BAD_OPTION', `${address} is a worker (${status.workerId}), not a scribe`);
   const { scribeId, storageUuid, state } = status;
   const isKnown = membersOf(configuration).some((member) => member.storageUuid === storageUuid);
   if (!isKnown && state !== 'not-member' && state !== 'joining') {
     const why = state === 'failed' ? 'its journal has failed' : 'its directory holds the log of an earlier member';
     throw new ScriptoriumError(
       'NOT_EMPTY',
-      `scribe ${scribeId} at ${address} is no non-voter: ${why}; start it on a blank one`,
+      `scribe ${scribeId} at ${address} cannot join: ${why}; start it on a blank directory`,
     );
   }
   return { scribeId, storageUuid, address };
 }
 
 /**
- * Returns whether `configuration` shows that `change` is complete. `leavingUuid` is the disk that the change removes or
- * replaces, if there is one.
+ * Returns whether `configuration` shows that `change` is complete. `leavingUuid` is the storage uuid of the scribe that
+ * the change removes or replaces, if there is one.
  */
 function isComplete(
   change: MembershipChange,

@@ -31,12 +31,12 @@ export interface ReloadListener {
 }
 
 /**
- * Removes a file name's extension. Names are compared without it, because `./rules` or `./rules.js` may import
- * `rules.ts`.
+ * Removes a file name's extension. Names are compared without their extensions, because an import of `./rules` or
+ * `./rules.js` may resolve to `rules.ts`.
  */
 const stemOf = (name: string): string => name.replace(/\.(?:[cm]?[jt]sx?|json)$/, '');
 
-/** Errors of `watch` that are ignored: the directory does not exist yet, or is an ancestor that may not be read. */
+/** Errors of `watch` that are ignored: the directory does not exist yet, or is a parent directory we cannot read. */
 const UNWATCHABLE = ['ENOENT', 'ENOTDIR', 'EACCES'];
 
 /**
@@ -119,7 +119,7 @@ export class Reloader {
       if (this.#isStopped) return;
       this.#isSaved = false;
       await this.#reload().catch((error: unknown) => {
-        // If there was another save meanwhile, ignore the failure: the files were outdated or only half written.
+        // If a file was saved during the reload, ignore the failure: the reload read outdated or half-written files.
         if (this.#isSaved || this.#isStopped) return;
         this.#owesReport = true;
         this.#listener.failed(error);
@@ -129,7 +129,7 @@ export class Reloader {
   }
 
   async #reload(): Promise<void> {
-    // Each file is watched before it is read, so no save falls between the old watches and the new ones.
+    // Closing the old watches loses no save, because each file is watched again before it is read.
     this.#watcher?.close();
     const watcher = new PathWatcher(() => void this.#saved());
     this.#watcher = watcher;
@@ -140,7 +140,7 @@ export class Reloader {
     const isNew = (await findLeader(this.#contacts)).status.code !== offered.hash;
     if (isNew) await upgradeCode(this.#contacts, offered);
     this.#owesReport ||= isNew;
-    // If there was another save meanwhile, the running code may already be outdated. The next reload reports instead.
+    // If a file was saved during this reload, the running code may be outdated. Leave the report to the next reload.
     if (this.#isSaved || !this.#owesReport) return;
     this.#owesReport = false;
     this.#listener.taken();

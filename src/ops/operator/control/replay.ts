@@ -1,7 +1,7 @@
 /**
- * Applies a cluster's log to a state machine outside the cluster. The state machine runs in its own thread, as on a
- * worker. Before a deploy, this shows whether new code accepts the old commands, and whether it gives the same results
- * as the old code.
+ * Implements `scriptorium replay`, which applies a cluster's log to a state machine outside the cluster. The state
+ * machine runs in its own thread, as on a worker. A replay before a deploy shows whether the new code accepts the old
+ * commands, and whether it gives the same results as the old code.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -20,15 +20,17 @@ export interface Replay {
   /** How many commands failed, because the state machine threw or the call's session had been forgotten. */
   readonly thrown: number;
   readonly firstThrown: { readonly index: number; readonly error: string } | null;
-  /** The first command for which the two state machines give different results; null if none, or without `against`. */
+  /** The first command for which the two state machines' results differ. Null if none does, or if only one ran. */
   readonly firstDifference: { readonly index: number; readonly before: string; readonly now: string } | null;
 }
 
 /**
- * Replays `history` on `machine`. If `against` is given, usually the old code, it is replayed too and the results are
- * compared. Rejects with STATE_MACHINE_FAILED if a state machine dies or cannot read the snapshot; the message says
- * where. Rejects with SNAPSHOT_REFUSED if the history starts with a snapshot and a state machine has no `restore`, or
- * if the history contains a code upgrade.
+ * Replays `history` on `machine`. If a second state machine `against` is given, usually the old code, replays the
+ * history on both and compares their results.
+ *
+ * Rejects with STATE_MACHINE_FAILED if a state machine crashes or cannot read the snapshot. Rejects with
+ * SNAPSHOT_REFUSED if the history contains a code upgrade, or if it starts with a snapshot and a state machine has no
+ * `restore` method.
  */
 export async function replay(
   history: History,
@@ -75,8 +77,8 @@ export async function replay(
 }
 
 /**
- * Returns the indexes of the entries that an operator has ordered to be skipped. This needs a pass of its own over the
- * log, because the order comes after the entry that it names.
+ * Returns the indexes of the entries that an operator has ordered the workers to skip. This takes a separate pass over
+ * the log, because the order to skip an entry is logged after that entry.
  */
 async function skippedIn(history: History): Promise<readonly Index[]> {
   const skipped: Index[] = [];
@@ -88,14 +90,14 @@ async function restore(host: MachineHost, { start }: History): Promise<void> {
   if (start === null) return;
   const { index } = start.snapshot.id;
   if (host.canSnapshot) return await host.restore(index, start.blocks());
-  const message = `the log begins after entry ${index}, and a state machine has no \`restore\` for the snapshot of what was before`;
+  const message = `the log begins with a snapshot at entry ${index}, but the state machine has no \`restore\` method`;
   throw new ScriptoriumError('SNAPSHOT_REFUSED', message);
 }
 
 const codeChangedAt = (index: Index): ScriptoriumError =>
   new ScriptoriumError(
     'SNAPSHOT_REFUSED',
-    `entry ${index} replaced the state machine; run \`snapshot take --compact\`, after which the log begins later`,
+    `entry ${index} replaced the state machine; run \`snapshot take --compact\`, so that the log begins after it`,
   );
 
 const isSame = (one: CommandResult, other: CommandResult): boolean =>

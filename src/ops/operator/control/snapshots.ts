@@ -1,4 +1,4 @@
-/** Makes a running cluster take a snapshot, and finds the snapshots and data blobs on its scribes, as for a backup. */
+/** Makes a running cluster take a snapshot, and finds the snapshots and data blobs that a backup has to copy. */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { PeriodicTask } from '../../../base/periodic-task.ts';
@@ -43,7 +43,7 @@ export async function findSnapshots(contacts: Contacts): Promise<readonly Asked[
 /** How often to renew the request that scribes delete no data blobs. A scribe honours one request for a minute. */
 const RENEW_MILLIS = 5000;
 
-/** Where to read each data blob, by ascending id. The value is null if no scribe that has answered has the blob. */
+/** Maps the id of each data blob, in ascending order, to where it can be read. Null if no answering scribe has it. */
 export type NeededDataBlobs = ReadonlyMap<number, FoundDataBlob | null>;
 
 /**
@@ -54,15 +54,15 @@ export type DataBlobsAt = (index: number) => Promise<NeededDataBlobs | null>;
 
 /**
  * Calls `use` while the scribes hold back the deletion of data blobs, so that a backup can read them. `use` gets a
- * function that finds the data blobs of a snapshot. `voters` says which scribes store data blobs and on how many of
- * them each blob is stored; `storageOf` in net/rpc/objects.ts computes it.
+ * function that finds the data blobs of a snapshot. `voters.scribes` are the scribes that store data blobs, and each
+ * blob is on at least `voters.quorum` of them. `storageOf` in net/rpc/objects.ts computes `voters`.
  */
 export function withHeldDataBlobs<T>(
   access: Access,
   voters: { readonly scribes: readonly string[]; readonly quorum: number },
   use: (dataBlobsAt: DataBlobsAt) => Promise<T>,
 ): Promise<T> {
-  // Any `enough` scribes overlap with every quorum, so together they have every data blob.
+  // Every set of this many scribes overlaps with every quorum, so together they have every data blob.
   const enough = voters.scribes.length - voters.quorum + 1;
   return withPeers(access, voters.scribes, undefined, async (links) => {
     const hold = async (): Promise<void> =>
@@ -84,7 +84,7 @@ async function dataBlobsAt(links: readonly Peer[], enough: number, index: number
   if (answers.length > 0 && answers.every(({ catalog, dataBlobs }) => catalog.index === 0 && dataBlobs.length === 0))
     return new Map();
   if (answers.length < enough)
-    throw failure(`it takes ${enough} of ${links.length} scribes to find all data blobs`, failed, 'not-executed');
+    throw failure(`${enough} of ${links.length} scribes must answer to find all data blobs`, failed, 'not-executed');
   // A scribe whose catalog is newer than the snapshot may have deleted data blobs that the snapshot needs.
   const complete = answers.filter(({ catalog }) => catalog.index <= index);
   if (complete.length < enough) return null;

@@ -20,8 +20,8 @@ const RESTART_MILLIS = 30_000;
 const POLL_MILLIS = 200;
 
 /**
- * Upgrades the cluster to the module at `path`; see `upgradeCode`. The module must also lie beside the old one on the
- * leader's host, because a client is never allowed to send code to a worker.
+ * Upgrades the cluster to the module at `path`; see `upgradeCode`. A client is never allowed to send code to a worker.
+ * So the leader's host must also have a copy of the module, in the same folder as the leader's own module.
  *
  * Rejects with CHANGE_REFUSED if the new state machine does not accept the state. It also rejects with CODE_MISSING,
  * SNAPSHOT_REFUSED, NO_LEADER, UNREACHABLE, or the error of a server that refuses the caller. After an error with the
@@ -60,7 +60,7 @@ export async function dryRunAt(
 ): Promise<DryRunResult> {
   const dryRunResult = await ask(address, access, code, 'try', query);
   if (dryRunResult !== undefined) return dryRunResult;
-  throw new ScriptoriumError('BAD_FRAME', 'the worker has answered a dry run with something else', {
+  throw new ScriptoriumError('BAD_FRAME', "the worker's answer contains no result of the dry run", {
     outcome: 'not-executed',
   });
 }
@@ -82,9 +82,9 @@ export async function upgradeCode(contacts: Contacts, code: OfferedCode, replays
 }
 
 /**
- * Like `upgradeCode`, but for a rollback, whose code the usual dry run would refuse. The leader orders the upgrade if
- * the code answers the query `condition` on the latest state without throwing. The other workers first do a dry run, to
- * check that they can load the code: a worker that cannot would stop at the code upgrade.
+ * Like `upgradeCode`, but for a rollback, whose code the usual dry run would refuse. Instead, the leader runs the query
+ * `condition` with `code` on the latest state, and orders the upgrade unless the query throws. The other workers first
+ * do a dry run, only to check that they can load the code. A worker that cannot load it would stop at the code upgrade.
  */
 export async function upgradeCodeIf(contacts: Contacts, code: OfferedCode, condition: Uint8Array): Promise<Snapshot> {
   const leader = await findLeader(contacts);
@@ -95,7 +95,8 @@ export async function upgradeCodeIf(contacts: Contacts, code: OfferedCode, condi
 
 /**
  * Orders a code upgrade that replays the log, and waits until the new code runs. The order restarts every worker, so
- * the leader's reply is usually lost. The restart takes about as long as the leader's dry run did.
+ * the leader's reply is usually lost. The function then polls the leader's status. It allows twice the time that the
+ * request took, plus RESTART_MILLIS, because a restart takes about as long as the dry run within the request.
  */
 async function replay(address: string, contacts: Contacts, code: OfferedCode): Promise<void> {
   const start = systemClock.now();
@@ -109,9 +110,12 @@ async function replay(address: string, contacts: Contacts, code: OfferedCode): P
   });
 }
 
-/** Takes snapshots until one was made by the new code. A worker that starts from it no longer needs the old code. */
+/**
+ * Takes snapshots until one was made by the new code. A worker that starts from that snapshot no longer needs the old
+ * code.
+ */
 async function snapshotOf(code: OfferedCode, contacts: Contacts, heartbeatMillis: number): Promise<Snapshot> {
-  let reason = 'the snapshots were begun before the code upgrade';
+  let reason = 'all snapshots were started before the code upgrade';
   for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
     try {
       const snapshot = await takeSnapshot(contacts);
@@ -121,11 +125,11 @@ async function snapshotOf(code: OfferedCode, contacts: Contacts, heartbeatMillis
     }
     await pause(heartbeatMillis); // scribes learn of the last commit from the next heartbeat
   }
-  const message = `the code is ${code.file} now, but no snapshot of its state was stored: ${reason}; run \`snapshot take\``;
+  const message = `${code.file} is now running, but no new snapshot was stored: ${reason}; run \`snapshot take\``;
   throw new ScriptoriumError('SNAPSHOT_REFUSED', message, { outcome: 'executed' });
 }
 
-/** Sends one step of a code upgrade to the worker at `address`. Returns the result of its dry run, if it sent one. */
+/** Sends one step of a code upgrade to the worker at `address`. Returns the dry run's result, if the reply has one. */
 async function ask(
   address: string,
   access: Access,
@@ -143,7 +147,9 @@ async function ask(
       .request((request) => encodeRequest({ kind: 'codeUpgrade', request, step, code, ...optional }))
       .catch((cause: unknown) => {
         if (step !== 'try' || !isScriptoriumError(cause) || cause.code !== 'CONNECTION_LOST') throw cause;
-        const message = `the worker at ${address} was lost while it tried ${code.file}; nothing has changed, so try again`;
+        const message =
+          `lost the connection to the worker at ${address} during the dry run of ${code.file}; ` +
+          'nothing has changed, so try again';
         throw new ScriptoriumError(cause.code, message, { outcome: 'not-executed', cause });
       });
     if (answer.kind !== 'failure') return answer.kind === 'codeUpgraded' ? answer.dryRunResult : undefined;

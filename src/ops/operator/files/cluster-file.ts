@@ -27,11 +27,11 @@ import { encodeConfigurationBatch } from '../../../wire/batch/batch.ts';
 import { ADDRESS_PATTERN, HEX_128, ID_PATTERN } from '../../../wire/fields.ts';
 import { createFile, makeDirectory, replaceFile } from './directories.ts';
 
-/** The id and the first scribes of a cluster: what every server and every operator starts from. */
+/** The contents of `cluster.json`: the id and the first scribes of a cluster. Servers and operator commands read it. */
 export interface ClusterFile {
   /** The version of the file's format. */
   readonly schema: 1;
-  /** 32 hex digits. Servers refuse the peers of any other cluster. */
+  /** 32 hex digits. A server refuses connections from servers with another cluster id. */
   readonly clusterId: string;
   /** When the cluster was created, in milliseconds since 1970, by the clock of the machine that created it. */
   readonly createdMillis: number;
@@ -57,13 +57,16 @@ export interface RecoveredFrom {
   readonly tail: EntryId;
 }
 
-/** The history that this cluster began with: the old cluster's id, and the last entry that was taken over. */
+/** The origin of a restored cluster: the old cluster's id, and the last entry that was restored from its archive. */
 export interface RestoredFrom {
   /** The id of the old cluster. */
   readonly clusterId: string;
-  /** The last entry that was taken over. */
+  /** The last entry that was restored. */
   readonly id: EntryId;
-  /** Indexes of entries up to `id` that must be skipped, but whose order to skip came after `id` in the old log. */
+  /**
+   * The indexes of poison entries up to `id` that must be skipped. They are listed here because the operator's order to
+   * skip them came after `id` in the old log, and so was not restored.
+   */
   readonly skipped?: readonly number[];
   /** True if the cluster began with expiry and timers suspended. An operator may have resumed them since. */
   readonly holds?: boolean;
@@ -197,12 +200,12 @@ export async function formatScribe(
   if (file.recovered !== undefined)
     throw new ScriptoriumError(
       'BAD_OPTION',
-      'the log of a recovered cluster is not made anew; run `scriptorium scribe --join`',
+      'a scribe of a recovered cluster cannot be formatted with a new log; run `scriptorium scribe --join`',
     );
   if (file.restored !== undefined)
     throw new ScriptoriumError(
       'BAD_OPTION',
-      'the cluster began with an archive, and each of its first scribes needs it: run `scriptorium init --from`',
+      'the first scribes of a restored cluster must be created from the archive; run `scriptorium init --from`',
     );
   const member = memberOf(file, scribeId);
   makeDirectory(directory);
@@ -215,12 +218,12 @@ export async function formatScribe(
   });
 }
 
-/** The scribe with this id in the cluster file. Throws BAD_OPTION if there is none. */
+/** Returns the scribe with this id in the cluster file. Throws BAD_OPTION if there is none. */
 export function memberOf({ scribes }: ClusterFile, scribeId: ScribeId): ScribeMember {
   const member = scribes.find((scribe) => scribe.scribeId === scribeId);
   if (member !== undefined) return member;
   const known = scribes.map((scribe) => scribe.scribeId).join(', ');
-  throw new ScriptoriumError('BAD_OPTION', `scribe ${scribeId} is not in the cluster file; it has ${known}`);
+  throw new ScriptoriumError('BAD_OPTION', `scribe ${scribeId} is not in the cluster file, which lists ${known}`);
 }
 
 /**
@@ -234,8 +237,8 @@ export const firstMembers = ({ scribes, quorums }: ClusterFile): Configuration =
   quorums === undefined ? { scribes } : { scribes, quorums };
 
 /**
- * Returns the first log entry, which holds the initial configuration. Its timestamp is 0, because timestamps in the log
- * never decrease, and this machine's clock may be ahead.
+ * Returns the first log entry, which holds the initial configuration. Its timestamp is 0 instead of the current time.
+ * Timestamps in the log never decrease, so if this machine's clock were ahead, later entries would inherit its error.
  */
 const genesis = (file: ClusterFile): Batch =>
   encodeConfigurationBatch({ term: FIRST_TERM, firstIndex: 1, timestampMillis: 0 }, firstMembers(file));
@@ -247,12 +250,12 @@ function parseCluster(value: unknown, source: string): ClusterFile {
   const { schema, clusterId, createdMillis, scribes, quorums, recovered, restored, contacts } = value as Partial<
     Record<keyof ClusterFile, unknown>
   >;
-  if (schema !== 1) throw bad(`schema is ${String(schema)}, this build reads 1`);
+  if (schema !== 1) throw bad(`schema is ${String(schema)}, but this version reads only schema 1`);
   if (typeof clusterId !== 'string' || !HEX_128.test(clusterId)) throw bad('clusterId must be 32 hex digits');
   if (!Number.isSafeInteger(createdMillis) || (createdMillis as number) < 0)
-    throw bad('createdMillis must be an integer');
+    throw bad('createdMillis must be a non-negative integer');
   if (!Array.isArray(scribes) || scribes.length === 0 || scribes.length > MAX_SCRIBES) {
-    throw bad(`scribes must be a list of 1 to ${MAX_SCRIBES}`);
+    throw bad(`scribes must be a list of 1 to ${MAX_SCRIBES} scribes`);
   }
   const members = scribes.map((scribe: unknown, position) => parseMember(scribe, `scribes[${position}]`, bad));
   for (const key of ['scribeId', 'storageUuid', 'address'] as const) {
@@ -298,12 +301,12 @@ function parseRestored(value: unknown, bad: (rule: string) => ScriptoriumError):
   const id = parseEntryId(rest.id);
   const isAfter = id !== null && Number.isSafeInteger(firstIndex) && (firstIndex as number) > id.index;
   if (!isHex(clusterId) || !isAfter)
-    throw bad('restored must have clusterId, id with index and term, and a higher firstIndex');
+    throw bad('restored must have clusterId, id with index and term, and a firstIndex above id.index');
   const isEntry = (index: number): boolean => Number.isSafeInteger(index) && index > 0 && index <= id.index;
   if (skipped !== undefined && !(Array.isArray(skipped) && skipped.every(isEntry)))
-    throw bad('restored.skipped must be a list of indexes up to that of id');
+    throw bad('restored.skipped must be a list of indexes from 1 to restored.id.index');
   if (typeof (rest.holds ?? false) !== 'boolean') throw bad('restored.holds must be true or false');
-  if (signatures !== undefined && !isTexts(signatures)) throw bad('restored.signatures must have a text for each hash');
+  if (signatures !== undefined && !isTexts(signatures)) throw bad('restored.signatures must map each hash to a string');
   return {
     clusterId,
     id,

@@ -25,7 +25,7 @@ export function makeDirectory(path: string): void {
 
 /**
  * Makes a scribe's directory blank again by removing the journal's files and the blobs. It keeps `lost+found` and
- * `tls`, which a blank directory may contain, and the directory itself, which may be a mount point.
+ * `tls`, because a blank directory may contain them. The directory itself stays too, because it may be a mount point.
  */
 export async function emptyDirectory(path: string): Promise<void> {
   for (const name of await readdir(path))

@@ -8,7 +8,9 @@ import type { ScribeStatus } from '../../../net/status/status.ts';
 import { about, type ClusterFacts, scribesIn } from './facts.ts';
 import { alarm } from './kinds.ts';
 
-/** A disk is slow if a small write takes this long, since clients then notice. A rotating disk needs about 10 ms. */
+/**
+ * A disk is slow if a small write takes this long, which clients notice. Even a rotating disk needs only about 10 ms.
+ */
 const SLOW_MICROS = 50_000;
 /** A disk is also slow if it takes both `SLOW_RATIO` times as long as the other disks, and `SLOWER_MICROS` longer. */
 const SLOW_RATIO = 5;
@@ -30,7 +32,7 @@ function whySlow({ diskTimes = new Map() }: ClusterFacts, { scribeId, history }:
   const typical = median([...diskTimes].flatMap(([id, { p50Micros }]) => (id === scribeId ? [] : p50Micros)));
   const isSlower = typical !== null && own > SLOW_RATIO * typical && own > typical + SLOWER_MICROS;
   if (own < SLOW_MICROS && !isSlower) return null;
-  return `a small write takes ${formatMicros(own)}${typical === null ? '' : `, on the others ${formatMicros(typical)}`}`;
+  return `a small write takes ${formatMicros(own)}${typical === null ? '' : `, but on the other disks ${formatMicros(typical)}`}`;
 }
 
 export function checkDisks(facts: ClusterFacts): readonly Alarm[] {

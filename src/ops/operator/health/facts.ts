@@ -13,8 +13,8 @@ import { answered, type ClusterStatus } from '../monitor/cluster-status.ts';
 export interface ClusterFacts {
   readonly cluster: ClusterStatus;
   /**
-   * The measured speed of each scribe's disk, by scribe id. It is absent if disks were not measured, and lacks the
-   * scribes that returned no measurement.
+   * The measured speed of each scribe's disk, by scribe id. Absent if disks were not measured. Scribes that returned no
+   * measurement are left out.
    */
   readonly diskTimes?: ReadonlyMap<string, DiskTimes>;
   /** The version and certificate of the process that runs the checker, if those are to be checked too. */

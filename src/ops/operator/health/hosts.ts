@@ -11,7 +11,7 @@ import { alarm } from './kinds.ts';
  * differ by about 10 ms.
  */
 const WRONG_MILLIS = 1000;
-/** With a lower limit on file descriptors, a server accepts only a few hundred clients. */
+/** A server whose limit on file descriptors is below this is reported, as it accepts only a few hundred clients. */
 const FEW_DESCRIPTORS = 1024;
 /** A server is also reported if this share of its file descriptors is in use. */
 const FULL_SHARE = 0.8;
@@ -71,7 +71,7 @@ function checkCertificate({ certificate, wallMillis }: HostStatus, subject: stri
   const { startsMillis, endsMillis } = certificate;
   const left = endsMillis - wallMillis;
   if (left >= Math.max(ENDING_MILLIS, ENDING_SHARE * (endsMillis - startsMillis))) return [];
-  const message = left > 0 ? `it ends in ${formatSpan(left)}` : 'it has ended';
+  const message = left > 0 ? `it expires in ${formatSpan(left)}` : 'it has expired';
   return [alarm('ending-certificate', { subject: `certificate of ${subject}`, message })];
 }
 

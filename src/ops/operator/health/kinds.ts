@@ -1,7 +1,7 @@
 /**
  * The kinds of alarms that the health checker (checker.ts) derives from the statuses of all servers. For each kind,
  * `costs` tells an operator what the consequences are, and `remedy` what to do. A test checks that
- * docs/reference/alarms.md has the same texts. The kinds that a server raises by itself are in base/alarms/kinds.ts,
+ * docs/reference/alarms.md has the same texts. The kinds that a server raises on its own are in base/alarms/kinds.ts,
  * and services can define further kinds.
  */
 import type { Alarm, AlarmKind } from '../../../base/alarms/alarms.ts';

@@ -1,7 +1,7 @@
 /**
  * Rules of the health checker (checker.ts) for the network: whether each server answers at its known address, and
- * whether the servers can reach each other. A broken link whose `from` is null is a connection that the program running
- * the checker has failed to make.
+ * whether the servers can reach each other. In `brokenLinks`, `from` names the server that has failed to connect. It is
+ * null if the failed connection came from the program that runs the checker.
  */
 
 import type { Alarm } from '../../../base/alarms/alarms.ts';
@@ -23,7 +23,7 @@ import {
 } from './facts.ts';
 import { alarm, type DerivedAlarmCode } from './kinds.ts';
 
-/** A link is reported if it loses at least this share of its packets, since clients then notice. */
+/** A link is reported if it loses at least this share of its packets. At this rate, clients notice the losses. */
 const LOSSY_SHARE = 0.01;
 /** Fewer lost packets than this are ignored, because they may come from one brief disturbance. */
 const FEW_LOSSES = 5;
@@ -31,8 +31,9 @@ const FEW_LOSSES = 5;
 const HERE = 'this command';
 
 /**
- * Matches the errors of a server that hangs or has lost its network. The other servers keep their links to such a
- * server for some seconds, so those links must not be taken as a sign that its address is wrong.
+ * Matches the errors that result when a server hangs or has lost its network. Normally, a server that has links to
+ * other servers but does not answer is reported as having a wrong address. That would be false after these errors,
+ * because the links to a hung server stay open for some seconds.
  */
 const IS_SILENT = /in time|timed out|ETIMEDOUT|hang up/;
 
@@ -60,7 +61,7 @@ function alarmForSilent(facts: ClusterFacts, { title, address, why, answersAt, l
   if (why.startsWith('WRONG_PROTOCOL'))
     return alarm('wrong-protocol', { subject: `${title} at ${address}`, message: why });
   if (answersAt !== null)
-    return alarm('wrong-address', { subject: title, message: `it is at ${answersAt}, but looked for at ${address}` });
+    return alarm('wrong-address', { subject: title, message: `it is at ${answersAt}, but is expected at ${address}` });
   const { refusal } = facts.cluster.brokenLinks.find((link) => link.from === null && link.address === address) ?? {};
   if (refusal === 'BAD_CERTIFICATE')
     return alarm('refused-certificate', { subject: title, message: `at ${address}: ${why}` });
@@ -68,7 +69,7 @@ function alarmForSilent(facts: ClusterFacts, { title, address, why, answersAt, l
   if (reaching.length > 0)
     return alarm('cut-link', {
       subject: `${HERE} → ${title}`,
-      message: `${reaching.join(', ')} reach ${address}: ${why}`,
+      message: `${reaching.join(', ')} can reach ${address}, but this command cannot: ${why}`,
     });
   if (linkedTo.length > 0 && !IS_SILENT.test(why))
     return alarm('wrong-address', {
@@ -125,7 +126,7 @@ function checkCuts(facts: ClusterFacts): readonly Alarm[] {
       alarm(codeOfCut(why), {
         subject: `${from} → ${to}`,
         server: to,
-        message: `${from} does not reach ${address}: ${why}`,
+        message: `${from} cannot reach ${address}: ${why}`,
       }),
     ];
   });

@@ -9,13 +9,13 @@ import { alarm } from './kinds.ts';
 
 /** Returns a sentence that says whether a downgrade from the protocol `newest` is still possible. */
 function goingBack({ cluster: { configuration, workers } }: ClusterFacts, newest: number): string {
-  if (configuration === null) return 'whether going back is possible is not known';
+  if (configuration === null) return 'it is not known whether a downgrade is possible';
   const needed = protocolOfConfiguration(configuration);
-  if (needed >= newest) return `the log needs protocol ${needed}, so there is no going back to an older one`;
+  if (needed >= newest) return `the log requires protocol ${needed}, so a downgrade to an older one is not possible`;
   const hasSettings = workers.some(({ machineSettings }) => machineSettings !== undefined);
   if (hasSettings && needed < SINCE.machineSettings)
     return `the state machine has settings, so workers of protocol ${needed} cannot run it`;
-  return `going back to protocol ${needed} is possible`;
+  return `a downgrade to protocol ${needed} is possible`;
 }
 
 export function checkProtocols(facts: ClusterFacts): readonly Alarm[] {

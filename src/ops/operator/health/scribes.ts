@@ -13,29 +13,29 @@ import { alarm } from './kinds.ts';
 import { codeOfCut } from './network.ts';
 
 /**
- * A scribe is slow if its confirmations take both `LATER_RATIO` times as long as the others', and `LATER_MICROS`
- * longer.
+ * A scribe is slow if its acknowledgements take at least `LATER_RATIO` times as long as those of the other scribes, and
+ * also at least `LATER_MICROS` longer.
  */
 const LATER_RATIO = 5;
 const LATER_MICROS = 20_000;
 /** Servers record their latencies per interval of 2 s. This many of the latest intervals are considered. */
 const RECENT_INTERVALS = 15;
-/** With writes in fewer intervals than this, there is too little data to call a scribe slow. */
+/** If fewer of the recent intervals than this had writes, there is too little data to call a scribe slow. */
 const FEW_INTERVALS = 3;
 
 /** Returns what the leader knows about this scribe. */
 export const followerOf = ({ scribeId }: ScribeStatus, leader: WorkerStatus | null): FollowingScribe | undefined =>
   leader?.scribes.find((one) => one.scribeId === scribeId);
 
-/** Returns the median of the recent intervals that had writes, or null if there are too few such intervals. */
+/** Returns the median latency of the recent intervals that had writes, or null if there are too few such intervals. */
 function typicalOf(samples: readonly number[] = []): number | null {
   const lately = samples.slice(-RECENT_INTERVALS).filter((micros) => micros > 0);
   return lately.length < FEW_INTERVALS ? null : median(lately);
 }
 
 /**
- * Measures each scribe with `of`. If `scribe` takes much longer than the median of the others, returns both durations;
- * otherwise null.
+ * Gets a duration for each scribe from the function `of`. If the duration of `scribe` is much longer than the median of
+ * the others, returns both durations; otherwise null.
  */
 function muchLonger(facts: ClusterFacts, scribe: ScribeStatus, of: (scribe: ScribeStatus) => number | null) {
   const own = of(scribe);
@@ -86,7 +86,7 @@ export function checkScribes(facts: ClusterFacts): readonly Alarm[] {
     const { state, damaged } = scribe;
     if (state !== 'ok') {
       const isBlank = state === 'not-member' && scribe.tail.index === 0;
-      const why = isBlank ? ': its directory is new, and only a quorum of the members can let it in' : '';
+      const why = isBlank ? ': its directory is new, and adding it to the cluster requires a quorum of members' : '';
       return [alarm('idle-scribe', { ...about(scribe), state, message: `its state is ${state}${why}` })];
     }
     if (isFenced(scribe, leader)) {

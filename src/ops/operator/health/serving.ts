@@ -30,8 +30,8 @@ function checkLeader(leader: WorkerStatus): readonly Alarm[] {
 }
 
 /**
- * Checks that a worker is ready. `isServing` is false if the cluster has no leader or no quorum. No worker can be ready
- * then, and the cause has its own alarm, so only a halted worker is reported.
+ * Checks that a worker is ready. `isServing` is false if the cluster has no leader or no quorum. In that case no worker
+ * can be ready, and another alarm names the cause. So the worker is then reported only if it is halted.
  */
 function checkWorker(worker: WorkerStatus, isServing: boolean): readonly Alarm[] {
   const { haltedAt, missing, notReady } = worker;
@@ -46,8 +46,8 @@ function checkWorker(worker: WorkerStatus, isServing: boolean): readonly Alarm[]
 }
 
 /**
- * Reports that only one worker is left. The configuration does not list workers, so the only trace of a worker that is
- * down is the event in which the remaining worker lost its link to it.
+ * Reports that only one worker is left. The configuration does not list workers, so it cannot show that one is missing.
+ * The only evidence is an event in the remaining worker's history, which says that it lost its link to another worker.
  */
 function checkStandby({ cluster: { workers, unreachableWorkers } }: ClusterFacts): readonly Alarm[] {
   const [last] = workers;
@@ -65,7 +65,7 @@ export function checkServing(facts: ClusterFacts): readonly Alarm[] {
   if (!quorum) {
     const sound = scribesIn(facts).filter((scribe) => canStore(scribe, leader)).length;
     found.push(
-      alarm('no-quorum', { subject: CLUSTER, message: `only ${sound} of ${scribes.length} scribes can store` }),
+      alarm('no-quorum', { subject: CLUSTER, message: `only ${sound} of ${scribes.length} scribes can store entries` }),
     );
   }
   found.push(...workers.flatMap((worker) => checkWorker(worker, leader !== null && quorum)));

@@ -18,8 +18,8 @@ const OVERDUE_RATIO = 2;
 const OVERDUE_BYTES = 16 * 1024 ** 2;
 
 /**
- * Checks that snapshots succeed and are not overdue. Only the leader's status is used: a former leader makes no further
- * attempts, so its last error would never clear.
+ * Checks that snapshots succeed and are not overdue. Only the leader's status is used, because a former leader takes no
+ * more snapshots, so its last error would never clear.
  */
 function checkTaking({ snapshots }: WorkerStatus, scribes: readonly ScribeStatus[]): readonly Alarm[] {
   const { failures, lastError, logBytes: bound } = snapshots;
@@ -30,11 +30,11 @@ function checkTaking({ snapshots }: WorkerStatus, scribes: readonly ScribeStatus
   }
   const sizes = scribes.flatMap((scribe) => (scribe.state === 'ok' ? scribe.logBytesSinceSnapshot : []));
   if (bound === null || sizes.length === 0) return found;
-  // Use the median. A scribe with a longer log may only lack its copy of the newest snapshot, and a scribe with a
-  // shorter log may lag.
+  // Use the median, because single scribes can be off in either direction. A scribe that is missing the newest snapshot
+  // reports too much log, and a scribe that lags reports too little.
   const bytes = median(sizes) ?? 0;
   if (bytes > Math.max(OVERDUE_RATIO * bound, bound + OVERDUE_BYTES)) {
-    const message = `${formatBytes(bytes)} of log follow the last snapshot; one was due after ${formatBytes(bound)}`;
+    const message = `the log has grown by ${formatBytes(bytes)} since the last snapshot; a snapshot was due after ${formatBytes(bound)}`;
     found.push(alarm('overdue-snapshot', { subject: CLUSTER, message }));
   }
   return found;
@@ -55,7 +55,7 @@ function checkObjects(scribe: ScribeStatus): readonly Alarm[] {
     found.push(alarm('damaged-object', { ...about(scribe), state: 'damaged', message, ...why }));
   }
   if (missing.length > 0)
-    found.push(alarm('missing-object', { ...about(scribe), message: `it lacks ${describe(missing)}`, ...why }));
+    found.push(alarm('missing-object', { ...about(scribe), message: `it is missing ${describe(missing)}`, ...why }));
   return found;
 }
 
@@ -65,7 +65,7 @@ function checkDataBlobs(scribe: ScribeStatus): readonly Alarm[] {
   const dataBlobs = (count: number): string => `${formatCount(count)} data blob${count === 1 ? '' : 's'}`;
   const found: Alarm[] = [];
   if (damaged > 0) {
-    const message = `its disk cannot read all of ${dataBlobs(damaged)}`;
+    const message = `its disk cannot read parts of ${dataBlobs(damaged)}`;
     found.push(alarm('damaged-data-blob', { ...about(scribe), state: 'damaged', message, ...why }));
   }
   if (isFull)
@@ -76,7 +76,9 @@ function checkDataBlobs(scribe: ScribeStatus): readonly Alarm[] {
       }),
     );
   if (missing > 0)
-    found.push(alarm('missing-data-blob', { ...about(scribe), message: `it lacks ${dataBlobs(missing)}`, ...why }));
+    found.push(
+      alarm('missing-data-blob', { ...about(scribe), message: `it is missing ${dataBlobs(missing)}`, ...why }),
+    );
   return found;
 }
 

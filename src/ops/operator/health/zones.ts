@@ -55,7 +55,7 @@ function checkSpares(facts: ClusterFacts): readonly Alarm[] {
   if (leader === null || facts.cluster.workers.every(({ spares }) => spares === undefined)) return [];
   if (leader.spares === undefined)
     return [
-      alarm('no-spare', { ...about(leader), message: 'it leads, and was not given the spares that others have' }),
+      alarm('no-spare', { ...about(leader), message: 'it leads, but was not given the spares that the others have' }),
     ];
   const { spares, waiting } = leader.spares;
   const found: Alarm[] = waiting === null ? [] : [alarm('pending-replacement', { subject: CLUSTER, message: waiting })];

@@ -8,7 +8,8 @@ import type { WorkerStatus } from '../../../net/status/status.ts';
 import { answered, type ScribeReport } from './cluster-status.ts';
 
 /**
- * One line of a chart, with a value for each interval, oldest first. Null means unknown, or that nothing was written.
+ * One line of a chart, with a value for each interval, oldest first. A value is null if it is unknown, or if nothing
+ * was written in that interval.
  */
 interface Line {
   readonly name: string;
@@ -21,7 +22,7 @@ export interface Charts {
   readonly throughput: readonly Line[];
   /**
    * How long batches took to become durable on a quorum, in microseconds. Only the leader records this, so the values
-   * are missing for a time whose leader no longer runs.
+   * of an interval are missing if the worker that led during that interval no longer runs.
    */
   readonly commits: readonly Line[];
   /** For each scribe, the median time that it took to report a batch as durable, in microseconds. */
@@ -49,7 +50,7 @@ function aligned(lines: readonly Line[], length: number): readonly Line[] {
   }));
 }
 
-/** Returns a scribe's delay in each interval, as measured by the leader. Other workers report no scribes. */
+/** Returns how long a scribe took to report batches as durable, in each interval. Only the leader measures this. */
 const delaysOf = (scribeId: string, workers: readonly WorkerStatus[]): (number | null)[] =>
   joined(
     workers.flatMap(({ scribes }) => scribes.filter((one) => one.scribeId === scribeId)).map((one) => one.delaysMicros),

@@ -31,8 +31,8 @@ export interface Verdict {
 
 function unknownOf(facts: ClusterFacts): readonly string[] {
   const disks = unmeasuredDisks(facts).join(', ');
-  const why = 'a full disk cannot be measured, and it takes the certificate of an administrator';
-  return disks === '' ? [] : [`how fast the disks of ${disks} are: ${why}`];
+  const why = "the measurement requires an administrator's certificate and a disk that is not full";
+  return disks === '' ? [] : [`the disk speed of ${disks}: ${why}`];
 }
 
 async function timeDisks(cluster: ClusterStatus, access: Access): Promise<ReadonlyMap<string, DiskTimes>> {
@@ -47,8 +47,9 @@ const isSame = (one: Alarm, other: Alarm): boolean => one.code === other.code &&
  * Returns the alarms of the last poll that also occurred in an earlier poll. This filters out brief events, such as a
  * restart or an election.
  *
- * Returns null if another poll is needed: after the first poll, or if an alarm of the previous poll has disappeared.
- * Such an alarm may have turned into a worse one, or may come and go. After `MAX_POLLS` polls it always returns a list.
+ * Returns null if another poll is needed. That is the case after the first poll. It is also the case if an alarm of the
+ * previous poll has disappeared, because that alarm may have turned into a worse one, or may be intermittent. After
+ * `MAX_POLLS` polls, the result is never null.
  */
 export function persistentAlarms(polls: readonly (readonly Alarm[])[]): readonly Alarm[] | null {
   const [last = [], ...earlier] = polls.toReversed();
@@ -73,7 +74,8 @@ export async function checkCluster(contacts: ClusterContacts): Promise<Verdict> 
     const alarms = persistentAlarms(polls);
     if (alarms !== null)
       return { alarms, unknown: unknownOf(facts), cluster, diskTimes: Object.fromEntries(diskTimes) };
-    // Keep polling the workers that did not answer. The other servers soon forget them, and their alarms would vanish.
+    // Keep polling the workers that did not answer. The other servers soon stop listing such a worker, and the alarm
+    // about it would then vanish.
     workers = [...workers, ...cluster.unreachableWorkers];
   }
 }

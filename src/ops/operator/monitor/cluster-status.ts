@@ -5,7 +5,7 @@
  * The other files of this folder present that status:
  * - overview.ts summarizes it for the dashboard and `top`, with the help of charts.ts, timeline.ts and outages.ts.
  * - overview-text.ts and zones-text.ts format the summary as text.
- * - check.ts polls for lasting alarms, and report.ts writes them into a file for a bug report.
+ * - check.ts polls for persistent alarms, and report.ts writes them into a file for a bug report.
  */
 import { pause } from '../../../base/clock.ts';
 import type { ErrorCode } from '../../../base/errors.ts';
@@ -129,8 +129,8 @@ export class ClusterWatch {
       if (!('why' in answer)) answers.set(this.#onSharedPorts.has(answer) ? workerAt(address) : address, answer);
     const configuration = newestKnown(answers);
     const scribes = configuration === null ? listed : membersOf(configuration).map(({ address }) => address);
-    // Record the given workers that did not answer, except at a scribe's address. That address may belong to a node
-    // whose scribe runs without a worker, and the scribe must still be queried.
+    // Record the given worker addresses that did not answer. Skip an address that is also a scribe's: it may belong to
+    // a node that runs no worker, and recording a failure for it would keep its scribe from being queried.
     for (const { address, answer } of replies)
       if ('why' in answer && !scribes.includes(address) && !answers.has(address)) answers.set(address, answer);
     // Scribes and workers report the workers that are connected to them. Query those workers, and then any further
@@ -141,7 +141,7 @@ export class ClusterWatch {
     for (const address of listed)
       if (!scribes.includes(address)) {
         elsewhere.set(address, answers.get(address)!);
-        answers.delete(address); // the configuration lacks this address, so the scribe has moved or was removed
+        answers.delete(address); // not in the configuration, so the scribe has moved or was removed
       }
     const clusterId = access.clusterId === ANY_CLUSTER ? undefined : access.clusterId;
     const clocks = statuses().map((status) => ({ server: nameOf(status), ...this.#clocks.get(status)! }));
@@ -193,7 +193,7 @@ interface Found {
   /** Addresses of the scribes. All other answers are those of workers. */
   readonly scribes: readonly string[];
   readonly answers: ReadonlyMap<string, Answer>;
-  /** Answers from addresses that the configuration does not have. */
+  /** Answers from the given scribe addresses that are not in the configuration. */
   readonly elsewhere: ReadonlyMap<string, Answer>;
 }
 

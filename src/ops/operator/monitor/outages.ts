@@ -20,8 +20,8 @@ const seconds = (millis: number): string => `${(millis / 1000).toFixed(1)} s`;
 
 /**
  * Returns one wait for each run of consecutive intervals in which a commit was slow. This finds outages caused by hung
- * scribes, which keep their links and so cause no event. The times are estimates, because a leader records only the
- * longest commit of each interval.
+ * scribes, whose links stay open, so that the history has no event for them. The times are estimates, because a leader
+ * records only the longest commit of each interval.
  */
 function slowCommitsOf({ history }: WorkerStatus): Wait[] {
   const { maxMicros, intervalMillis, ageMillis } = history.activity;
@@ -60,7 +60,7 @@ function lostQuorumsOf({ workerId, history }: WorkerStatus, scribeIds: readonly 
   return waits;
 }
 
-/** Returns the period without a leader before a leader change, if it is known. A planned handover has none. */
+/** Returns the leaderless period before a leader change. Returns nothing if it is unknown, or after a handover. */
 const leaderlessOf = ({ gapMillis, ageMillis, how }: LeaderChange): Wait[] =>
   gapMillis === null || how === 'handed over'
     ? []
@@ -70,7 +70,7 @@ const overlap = (one: Wait, other: Wait): boolean =>
   one.ageMillis < other.ageMillis + other.lastedMillis && other.ageMillis < one.ageMillis + one.lastedMillis;
 
 /**
- * Returns the outages as timeline events. One outage can be detected in several ways, so of overlapping waits only the
+ * Returns the outages as timeline events. One outage can be detected in several ways, so where waits overlap, only the
  * longest is kept.
  */
 export function outagesOf(

@@ -96,8 +96,8 @@ function writesTiles({ writes, batchesInFlight, maxBatchesInFlight, sessions }: 
 }
 
 /**
- * Returns an alarm in a few words. An alarm about a server needs no details here, because the server's table row has
- * them.
+ * Summarizes an alarm in a few words. The summary of an alarm about a server omits the details, because the server's
+ * row in the table shows them.
  */
 function summaryOf(alarm: Alarm): string {
   const { subject, server, state, code } = alarm;

@@ -33,7 +33,7 @@ interface ScribeRow {
   /** The messages of the alarms about this scribe; empty if there are none. */
   readonly why: string;
   readonly tailIndex: number | null;
-  /** Committed entries that the scribe does not have on its disk, according to the leader; null if unknown. */
+  /** The number of committed entries not yet on the scribe's disk, according to the leader; null if unknown. */
   readonly behindEntries: number | null;
   /**
    * The recent median time until the scribe reported a write as durable, measured by the leader; null without writes.
@@ -55,7 +55,7 @@ interface WorkerRow {
   readonly state: string;
   readonly why: string;
   readonly appliedIndex: number | null;
-  /** Committed entries that the worker's state machine has not applied yet. */
+  /** The number of committed entries that the worker's state machine has not applied yet. */
   readonly behindEntries: number | null;
   /** The share of its memory limit that the state uses, as text; empty if unknown. */
   readonly memory: string;
@@ -67,13 +67,13 @@ export interface Overview {
   readonly alarms: readonly Alarm[];
   readonly term: number;
   readonly commitIndex: number;
-  /** The leader, and the change that made it leader if a server remembers that; null without a leader. */
+  /** The leader, or null if there is none. `change` tells how it became leader, and is null if no server remembers. */
   readonly leader: { readonly id: string; readonly change: LeaderChange | null } | null;
   /** The last leader change that was not a planned handover; null if no server remembers one. */
   readonly lastFailover: LeaderChange | null;
   /** How far back the servers' histories reach: the uptime of the longest-running server. */
   readonly knownMillis: number;
-  /** The leader's recent throughput in entries, and its commit latency; null without a leader. */
+  /** The leader's recent entries per second, and its commit latency; null without a leader. */
   readonly writes: { readonly perSecond: number; readonly p50Micros: number; readonly p99Micros: number } | null;
   readonly batchesInFlight: number;
   readonly maxBatchesInFlight: number;

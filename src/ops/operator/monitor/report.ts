@@ -1,6 +1,6 @@
 /**
  * Writes the JSON file that a user attaches to a bug report (`scriptorium check --out`). The file must not contain the
- * user's data. Statuses contain no keys or commands, but some of their fields could reveal them, so:
+ * user's data. The servers' statuses contain no keys or commands, but some fields could still reveal such data, so:
  * - Errors are reduced to their codes, because a state machine's error may quote a command.
  * - Digests of the state are left out, because a small state could be guessed from its digest.
  * - Services' statistics are reduced to numbers and booleans.
@@ -35,7 +35,7 @@ function withoutUserData(worker: WorkerStatus): object {
     ...Object.fromEntries(TOP_LEVEL_STATS.map((name) => [name, numbersIn(statsOf(worker, name))])),
     services: numbersIn(worker.services),
     machineSettings: undefined, // user data; the hash in `code` still shows whether all workers have the same settings
-    alarms: undefined, // the report has one list of all alarms, without the texts of errors
+    alarms: undefined, // `writeReport` lists all alarms separately, with their error texts removed
     notReady: codeOnly(notReady),
     snapshots: { ...snapshots, lastError: codeOnly(snapshots.lastError) },
     deploy: deploy && { ...deploy, refusal: codeOnly(deploy.refusal) },

@@ -26,7 +26,7 @@ export interface LeaderChange {
   readonly ageMillis: number;
   /** The previous leader; null if no server remembers it. */
   readonly from: string | null;
-  /** Only the new leader itself records how it came to lead. So this is `unknown` if that worker no longer runs. */
+  /** `unknown` if the worker `to` no longer runs, because only that worker records how it became the leader. */
   readonly how: 'elected' | 'handed over' | 'unknown';
   /** The time from the loss of the old leader until the new one led; null if the loss was not observed. */
   readonly gapMillis: number | null;
@@ -113,7 +113,7 @@ export function timelineOf(
   const of = (...kinds: readonly EventKind[]): readonly EventReport[] =>
     all.filter(({ event }) => kinds.includes(event.kind));
   const changes = leaderChanges(histories);
-  // An election is not shown if a leader was elected in its term, or at about the same time.
+  // An election is shown only if it failed: no worker became the leader in its term, or at about the same time.
   const isSettled = ({ event }: EventReport): boolean =>
     changes.some(({ term, ageMillis }) => {
       return term === event.term || Math.abs(event.ageMillis - ageMillis) < SAME_EVENT_MILLIS;
@@ -135,7 +135,7 @@ export function timelineOf(
         kind,
         ageMillis,
         label: `${by} not elected`,
-        text: `${by} asked for votes in vain`,
+        text: `${by} asked for votes but was not elected`,
       })),
     ...links.map(({ kind, ageMillis, server, others }) => {
       const what = kind === 'lost' ? 'lost' : 'up again';
@@ -159,8 +159,8 @@ interface LinkEvent {
 }
 
 /**
- * Turns reports of lost or restored links into one event per affected server. Both ends of a link report it, and a
- * server that fails loses all its links at once. `reports` are all reports of the given `kind`.
+ * Turns reports of lost or restored links into one event per affected server. One failure causes many reports: a server
+ * that fails loses all its links, and both ends of a link report the loss. `reports` must all be of the given `kind`.
  */
 function joinLinkEvents(kind: LinkEvent['kind'], reports: readonly EventReport[]): readonly LinkEvent[] {
   const groups: EventReport[][] = [];
@@ -174,8 +174,8 @@ function joinLinkEvents(kind: LinkEvent['kind'], reports: readonly EventReport[]
 }
 
 /**
- * Attributes a group of simultaneous link reports to few servers. It repeatedly picks the server with the most affected
- * links, emits an event for it, and removes its links.
+ * Finds a small set of servers that explains a group of simultaneous link reports. It repeatedly picks the server with
+ * the most affected links, emits an event for that server, and removes those links from the group.
  */
 function eventsIn(kind: LinkEvent['kind'], group: readonly EventReport[]): readonly LinkEvent[] {
   const neighbours = new Map<string, Set<string>>();

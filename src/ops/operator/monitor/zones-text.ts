@@ -13,11 +13,11 @@ export function zoneColumn(zones: readonly (string | null)[]) {
     hasZones ? [...row.slice(0, 1), zone ?? '', ...row.slice(1)] : [...row];
 }
 
-/** Returns a line for each spare that the leader knows, and a line for each worker's last automatic replacement. */
+/** Returns a line for each spare that the leader knows, and for the last time that each worker put a spare to use. */
 export function describeSpares(workers: readonly WorkerStatus[]): readonly string[] {
   const { spares = [], afterMillis = 0 } = leaderAmong(workers)?.spares ?? {};
   const lines = spares.map(({ address, scribeId, zone, state }) => {
-    const use = state === 'ready' ? `, for a scribe that is dead for ${formatSpan(afterMillis)}` : '';
+    const use = state === 'ready' ? `, to replace a scribe that has been dead for ${formatSpan(afterMillis)}` : '';
     return `spare ${scribeId ?? '?'} at ${address}${zone === null ? '' : ` in zone ${zone}`}: ${state}${use}`;
   });
   const past = workers.flatMap((worker) => worker.spares?.last ?? []);

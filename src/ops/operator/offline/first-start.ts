@@ -13,8 +13,9 @@ import { type ClusterFile, contactsOf, firstEntry } from '../files/cluster-file.
  * Asks the cluster's scribes whether the cluster has ever run. Rejects with CHANGE_REFUSED if a scribe reports a newer
  * term or more entries than a new cluster has, or if a server refuses the question.
  *
- * A scribe that does not answer may have formed a quorum with this scribe in the past. So unless there are other
- * scribes and they all answer, this also rejects, except if the operator asserts `neverStarted`.
+ * A scribe that does not answer may have formed a quorum with this scribe in the past. So the function also rejects if
+ * any other scribe does not answer, or if the cluster has no other scribe to ask. `neverStarted`, the operator's
+ * assurance that this scribe has never run, overrides these two cases.
  */
 export async function assertNotStarted(
   file: ClusterFile,
@@ -37,14 +38,14 @@ export async function assertNotStarted(
     if (refusal === null)
       throw new ScriptoriumError(
         'CHANGE_REFUSED',
-        'too few scribes answer to tell that the cluster is new; nothing was formatted. ' +
-          `If ${scribeId} has never run, add --never-started. If its disk was lost, that would lose writes: ` +
-          `use scribe --join and members replace --id ${scribeId}`,
+        'too few scribes answer to confirm that the cluster is new; nothing was formatted. ' +
+          `If ${scribeId} has never run, add --never-started. If its disk was lost, that option would lose writes; ` +
+          `instead, start it with \`scribe --join\`, and run \`members replace --id ${scribeId}\``,
       );
     throw new ScriptoriumError(
       'CHANGE_REFUSED',
-      `a server runs, but does not tell whether the cluster has been in use (${refusal.message}); ` +
-        'nothing was formatted; --tls names the directory with a certificate of this cluster',
+      `a server is running, but refuses to say whether the cluster has been in use (${refusal.message}); ` +
+        'nothing was formatted; set --tls to a directory with a certificate of this cluster',
       { cause: refusal },
     );
   }
@@ -52,6 +53,6 @@ export async function assertNotStarted(
     'CHANGE_REFUSED',
     `the cluster has been in use (${used.scribeId} at ${used.address} is in term ${used.term}), ` +
       `and ${scribeId} on a blank disk would have forgotten its votes and entries; ` +
-      `start it as a non-voter with scribe --join, and then run members replace --id ${scribeId}`,
+      `start it as a non-voter with \`scribe --join\`, and then run \`members replace --id ${scribeId}\``,
   );
 }

@@ -1,7 +1,7 @@
 /**
- * Keeps log indexes unique after a restore. A cluster that is made from a backup or from surviving disks lacks the end
- * of the old history. Other programs may still hold indexes from that lost part, as fences, versions or positions in a
- * change feed. The new cluster must never reuse these indexes, so its log jumps far ahead by appending no-op entries.
+ * Keeps log indexes unique after a restore. A cluster that is made from a backup or from surviving disks is missing the
+ * end of the old log. Other programs may still use indexes from that lost part, as fencing tokens, versions or
+ * positions in a change feed. The new cluster must never reuse these indexes, so its log jumps far ahead with no-ops.
  */
 import { random } from '../../../base/random.ts';
 import type { Batch, Index, RestoreMark } from '../../../core/types.ts';
@@ -9,19 +9,19 @@ import { type BatchPlace, encodeNoopBatch, encodeRestoreMark } from '../../../wi
 
 export const MIN_JUMP = 2 ** 32 - 1;
 /**
- * The jump for about two years. The limit keeps a wrong clock from using up the indexes, which must fit in 48 bits
- * because they also serve as session ids.
+ * The largest jump, which is reached when a backup is about two years old. The limit keeps a wrong clock from using up
+ * the indexes, which must fit in 48 bits because they also serve as session ids.
  */
 const MAX_JUMP = 2 ** 46;
 const ENTRIES_PER_MILLI = 1000;
 const SCATTER = 2 ** 31;
 
 /**
- * Returns how many indexes to leave out after the last surviving entry, which was written at `writtenMillis`.
+ * Returns how many indexes to skip after the last surviving entry, which was written at `writtenMillis`.
  *
- * The jump grows by a million for each second since then. So a later restore from the same backup also starts above the
- * indexes that an earlier restore has used. That does not work if the clock is behind the log or too far ahead, or if
- * the log has no time yet. In those cases a random offset keeps two restores apart.
+ * The same backup may be restored twice, and the second cluster must not reuse the indexes of the first. So the jump
+ * grows by a million for each second since `writtenMillis`. That does not work if the clock is behind `writtenMillis`
+ * or too far ahead of it, or if the log has no timestamp yet. In those cases, a random offset is added instead.
  */
 export function indexJump(writtenMillis: number, nowMillis: number): number {
   const scattered = (jump: number): number => jump + Math.floor(random() * SCATTER);

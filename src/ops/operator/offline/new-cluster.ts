@@ -31,8 +31,8 @@ export async function makeCluster(directory: string, cluster: ClusterFile, optio
 }
 
 /**
- * Creates a cluster with the history in an archive, which is read once for all scribes. Rejects with BAD_OPTION,
- * RANGE_GONE, CORRUPT, WRONG_KEY or STORE_FAILED if the archive cannot supply that history. May also reject with
+ * Creates a cluster by restoring an archive, which is read only once for all scribes. Rejects with BAD_OPTION,
+ * RANGE_GONE, CORRUPT, WRONG_KEY or STORE_FAILED if the archive cannot be restored as requested. May also reject with
  * NOT_EMPTY or a disk error.
  */
 export async function restoreCluster(

@@ -34,8 +34,8 @@ export class NewScribes {
 
   /**
    * Formats the directories and calls `fill` to write to them. Resolves when everything is durable. After any error the
-   * directories are left blank. If the process is killed, a marker file keeps scribes from starting on them. Rejects
-   * with NOT_EMPTY, or with the error of `fill`.
+   * directories are left blank. If the process is killed midway, a marker file prevents scribes from starting on the
+   * directories. Rejects with NOT_EMPTY, or with the error of `fill`.
    */
   static async make<T>(
     cluster: ClusterFile,
@@ -76,7 +76,8 @@ export class NewScribes {
   }
 
   /**
-   * Stores the snapshot that the log starts from. Only the first scribe reads `source`, and the others copy from it.
+   * Stores the snapshot at which the log starts. `source` is read only once, into the first scribe's directory. The
+   * other directories get their copies from there.
    */
   async beginWith(source: SnapshotSource): Promise<void> {
     const [first, ...others] = this.#journals;

@@ -61,8 +61,8 @@ export class OfflineJournal {
   }
 
   /**
-   * Stores a snapshot as verified, and makes the log begin after it. Resolves when both are durable. Rejects with
-   * BAD_SNAPSHOT, CORRUPT, NO_SPACE or JOURNAL_FAILED, and with the errors of `blocks`.
+   * Stores a snapshot, marked as verified, and makes the log begin after it. Resolves when both are durable. Rejects
+   * with BAD_SNAPSHOT, CORRUPT, NO_SPACE or JOURNAL_FAILED, or with an error from reading `blocks`.
    */
   async beginWith({ snapshot, blocks }: SnapshotSource): Promise<void> {
     const verification = { verifiedMillis: systemClock.wallMillis(), retention: { bytes: 0, millis: 0 } };
@@ -82,7 +82,7 @@ export class OfflineJournal {
     }));
   }
 
-  /** Returns the directory's blobs, which are listed at the first call. Rejects with UNSUPPORTED_FORMAT or IO_ERROR. */
+  /** Returns the directory's store of snapshots and bundles. Rejects with UNSUPPORTED_FORMAT or IO_ERROR. */
   objects(): Promise<ObjectStore> {
     this.#objects ??= BlobFiles.open(this.directory, this.journal.identity.clusterId).then(ObjectStore.open);
     return this.#objects;

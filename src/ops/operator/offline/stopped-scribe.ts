@@ -42,7 +42,7 @@ export class StoppedScribe {
     return this.#opened.journal.identity;
   }
 
-  /** Index ranges of log entries that the disk is known to be unable to read. */
+  /** The ranges of log entries that are known to be unreadable on this disk. */
   get damage(): readonly { readonly from: number; readonly to: number }[] {
     return this.#opened.journal.damage().filter(({ sublog }) => sublog === CLUSTER_SUBLOG);
   }
@@ -61,7 +61,8 @@ export class StoppedScribe {
   }
 
   /**
-   * Reads the bundles on this disk, taking unreadable blocks from `others`. Omits a bundle that is still incomplete.
+   * Reads the bundles on this disk, taking unreadable blocks from `others`. Omits a bundle that even then cannot be
+   * read in full.
    */
   async bundles(others: readonly StoppedScribe[] = []): Promise<{ meta: Uint8Array; bytes: Uint8Array }[]> {
     const bundles = [];
@@ -78,9 +79,9 @@ export class StoppedScribe {
   }
 
   /**
-   * Returns this scribe's data blobs, extended by the out-of-line values up to entry `through` that are so far only in
-   * its log. A value is added only if its entry is known to survive: it is committed, or it is part of the history that
-   * leads to one of the entries in `kept`.
+   * Returns this scribe's data blobs. Out-of-line values reach the log before they are added to a data blob, so this
+   * also adds the values from the log, up to the entry `through`. It adds a value only if the value's entry is known to
+   * survive the recovery: the entry is committed, or it is part of the history that leads to an entry in `kept`.
    */
   async dataBlobs(through: number, kept: readonly EntryId[]): Promise<BlobFiles> {
     const { files } = this.#objects;
@@ -130,9 +131,11 @@ export class StoppedScribe {
 }
 
 /**
- * Chooses the disks to read an object from. A copy with the wrong content is detected only at its last block, so each
- * copy is read in full first. Returns one disk with an intact copy if there is any. Otherwise returns the disks with
- * damaged copies, whose readable blocks may add up to the object. If there are none of those either, returns all disks.
+ * Chooses the disks to read an object from. Wrong content shows only in the hash of the whole object, so each disk's
+ * copy is read in full first. Returns, in order of preference:
+ * - one disk with an intact copy;
+ * - the disks with damaged copies, whose readable blocks may add up to the object;
+ * - all disks.
  */
 async function trustedOf(
   disks: readonly BlobSource[],
@@ -159,8 +162,8 @@ export function termAt({ logStart, termRuns, tail }: SublogState, index: number)
 const holds = (log: SublogState, id: EntryId): boolean => termAt(log, id.index) === id.term;
 
 /**
- * Returns the log as it will be after the scribe's next start. A scribe may have stopped after storing a snapshot, but
- * before dropping a log that does not reach that snapshot. It drops such a log when it starts.
+ * Returns the log as it will be after the scribe's next start. When a scribe stores a snapshot whose last entry is not
+ * in its log, it drops the whole log. If it stopped between those two steps, it drops the log when it starts.
  */
 function logAfter(log: SublogState, newest: Snapshot | undefined): SublogState {
   if (newest === undefined || newest.id.index <= log.logStart.index || holds(log, newest.id)) return log;

@@ -18,7 +18,8 @@ import { disagreementsIn } from '../archive/overlaps.ts';
 export type Progress = (step: string, share: number) => void;
 
 /**
- * STORE_FAILED, WRONG_KEY and UNSUPPORTED_FORMAT are passed to the caller, since they do not mean that data is lost.
+ * Reads what can still be read of an archive. The errors STORE_FAILED, WRONG_KEY and UNSUPPORTED_FORMAT do not mean
+ * that data is lost, so the methods reject with these errors and do not skip the object.
  */
 export class SurvivingArchive {
   /** The newest archived snapshot that can be read in full, or null. */
@@ -51,11 +52,11 @@ export class SurvivingArchive {
     return this.#archive.url;
   }
 
-  /** Yields the readable segments from the snapshot on, by first index. They may overlap, or leave entries out. */
+  /** Yields the readable segments that follow `snapshot`, sorted by first index. They may overlap, or leave holes. */
   async *segments(): AsyncGenerator<Segment, void> {
     let done = 0;
-    // Record faults in segment order, not in the order that reads finish. The recovery plan is hashed and must not
-    // vary.
+    // Record faults in the order of the segments, not in the order in which the reads finish. The faults go into the
+    // recovery plan, which is identified by its hash and so must be the same in every run.
     for await (const [, read] of readAhead(this.#segments, (name) => orFault(this.#archive.getSegment(name)))) {
       this.#progress("reading the archive's log", ++done / this.#segments.length);
       const segment = unlessLost(read, this.faults);

@@ -3,9 +3,9 @@
  * unsafe-recovery.ts copies this history into a new cluster.
  *
  * The history starts at the newest snapshot from either source. Every archived entry is committed, so the archive takes
- * precedence. The disks supply the entries that the archive lacks, including those after its end. A disk's log is used
- * only if it contains the last entry of the history so far. Otherwise it has diverged, and its rest was never
- * committed.
+ * precedence. The disks supply the entries that are missing from the archive, including those after the archive's end.
+ * A disk's log is used only if it contains the last entry of the history so far. A log that has a different entry at
+ * that index has diverged, and its later entries were never committed.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -40,10 +40,13 @@ export class SurvivingHistory {
   readonly #logs: readonly SurvivingLog[];
   /** For each term in the history so far, the index of its last entry. */
   readonly #termEnds = new Map<number, Index>();
-  /** The data blobs whose out-of-line values are all in the entries that were read. */
+  /** The data blobs whose first out-of-line value, and so every later one, is in the entries that `read` yields. */
   readonly #loggedDataBlobs = new Set<number>();
 
-  /** `logs` is ordered best first. `onDisks` is the newest snapshot on the disks that the best log continues from. */
+  /**
+   * `logs` are the logs of the surviving disks, in order of preference. `onDisks` is the newest snapshot on those disks
+   * that `logs[0]` continues from.
+   */
   constructor(logs: readonly SurvivingLog[], onDisks: SurvivingSnapshot | null, archive: SurvivingArchive | null) {
     const archived = archive?.snapshot ? { directory: archive.url, ...archive.snapshot } : null;
     this.start = (archived?.snapshot.id.index ?? 0) > (onDisks?.snapshot.id.index ?? 0) ? archived : onDisks;
@@ -75,8 +78,8 @@ export class SurvivingHistory {
   }
 
   /**
-   * Returns the data blobs that the history may need, by id, each with its copies on the disks, or null if no disk has
-   * it. Call this after `read` has finished.
+   * Returns the data blobs that the history may need, by id. Each id maps to the blob's copies on the disks, or to null
+   * if no disk has a copy. Call this after `read` has finished.
    */
   async dataBlobs(): Promise<ReadonlyMap<number, FoundDataBlob | null>> {
     const { index } = this.last;
@@ -115,8 +118,8 @@ export class SurvivingHistory {
   }
 
   /**
-   * Returns whether the archived entry `next` continues the history so far. It may not, if the entries before it came
-   * from a disk and were never committed.
+   * Returns whether the archived entry `next` continues the history so far. The answer can be no even if the index
+   * fits, because the preceding entries may come from a disk and may never have been committed.
    */
   #leadsTo(next: EntryId): boolean {
     const { last } = this;
@@ -138,8 +141,8 @@ export class SurvivingHistory {
   }
 
   /**
-   * Throws if a disk contradicts these archived batches. Bytes are compared too, because a copy of the cluster can give
-   * the same index and term to a different entry.
+   * Throws if a disk contradicts these archived batches. Bytes are compared too, because a cluster that was cloned from
+   * this one can have a different entry with the same index and term.
    */
   async #compare(archived: readonly Batch[]): Promise<void> {
     for (const batch of archived) this.#assertAgrees(firstOf(batch));
@@ -161,8 +164,8 @@ export class SurvivingHistory {
     return new ScriptoriumError(
       'WRONG_CLUSTER',
       `${scribe.directory} and ${this.archive?.url} differ at entry ${index}, ` +
-        'as if one of them belonged to a copy of the cluster; ' +
-        'nothing was made; leave out that directory, or add --without-archive, or restore with `init --from`',
+        'so one of them may belong to a copy of the cluster; nothing was created; ' +
+        'leave out that directory, add --without-archive, or restore with `scriptorium init --from`',
     );
   }
 }

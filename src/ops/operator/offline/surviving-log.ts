@@ -1,6 +1,6 @@
 /**
- * Reads the log of one stopped scribe for an unsafe recovery. If an entry or a snapshot is damaged on this scribe's
- * disk, it is read from the disk of another surviving scribe.
+ * Reads the log of one stopped scribe for `unsafe-recover`, which rebuilds a cluster that has permanently lost its
+ * quorum. If an entry or a snapshot is damaged on this scribe's disk, it is read from another surviving scribe's disk.
  */
 
 import { isScriptoriumError } from '../../../base/errors.ts';
@@ -41,7 +41,8 @@ export class SurvivingLog {
   }
 
   /**
-   * Like `has`, but for an entry known to be committed. Also returns true if the log has already dropped that index.
+   * Like `has`, but also returns true if the index was already dropped from the start of the log. `id` must be an entry
+   * that is known to be committed.
    */
   holds(id: EntryId): boolean {
     return id.index < this.scribe.log.logStart.index || this.has(id);
@@ -49,7 +50,7 @@ export class SurvivingLog {
 
   /**
    * Returns the newest readable snapshot that this log continues from, or null if there is none. The snapshot may come
-   * from any disk, or be pieced together from several. It is read in full to check it.
+   * from any disk, or be pieced together from several disks. Each candidate is read in full to check for damage.
    */
   async snapshot(): Promise<SurvivingSnapshot | null> {
     const { logStart } = this.scribe.log;
@@ -65,14 +66,15 @@ export class SurvivingLog {
   }
 
   /**
-   * Returns consecutive batches from entry `index` on. Returns none if the log lacks the entry or no disk can read it.
+   * Returns consecutive batches from entry `index` on. Returns an empty array if the entry is not in the log, or is
+   * damaged on every disk.
    */
   async read(index: number, maxBytes = READ_BYTES): Promise<readonly Batch[]> {
     const term = termAt(this.scribe.log, index);
     if (term === undefined) return [];
     for (const scribe of [this.scribe, ...this.#others]) {
-      // Entries with the same index and term are identical in every log. Later entries may differ, so only one batch is
-      // taken from another scribe's disk.
+      // Another scribe's entry is identical to this scribe's if it has the same index and term. The entries after it
+      // may differ, so only one batch is read from another scribe's disk.
       if (termAt(scribe.log, index) !== term || index <= scribe.log.logStart.index) continue;
       try {
         return decodeBatches(await scribe.read(index, scribe === this.scribe ? maxBytes : 1));

@@ -1,8 +1,8 @@
 /**
- * Implements `unsafe-recover`, the last resort after a quorum of scribes is lost for good. It copies what the surviving
- * disks and the archive have into a new cluster with one scribe, and changes neither source. Entries that only the lost
- * scribes held are gone. `planRecovery` first reports what would be lost, the operator confirms that plan, and
- * `recover` carries it out.
+ * Implements `unsafe-recover`, the last resort after a quorum of scribes is permanently lost. It copies what the
+ * surviving disks and the archive have into a new cluster with one scribe, and changes neither source. Entries that
+ * only the lost scribes held are gone. `planRecovery` first reports what would be lost, the operator confirms that
+ * plan, and `recover` carries it out.
  *
  * The new cluster has a new id, so that no old server can join it, and a higher term than all survivors. Its log ends
  * before the first entry that cannot be read.
@@ -69,13 +69,13 @@ export interface RecoveryPlan {
   readonly survivors: readonly Survivor[];
   /** The survivor with the best log: the most up-to-date log that has the newest entry known to be committed. */
   readonly chosen: Survivor;
-  /** Committed entries that the chosen log lacks, probably because a disk was restored from an old copy. */
+  /** Committed entries that the chosen log does not have, probably because a disk was restored from an old copy. */
   readonly missing: readonly MissingEntry[];
   /** The snapshot that the recovered log starts from. Null if the log starts at entry 1. */
   readonly snapshot: Omit<SurvivingSnapshot, 'blocks'> | null;
-  /** The last log entry to keep. After this entry, the log ends or has an entry that nobody can read. */
+  /** The last log entry to keep. After this entry, the log ends or has an entry that no source can read. */
   readonly through: EntryId;
-  /** True if the archive has entries that the log of `chosen` lacks. */
+  /** True if the archive has entries that the log of `chosen` does not have. */
   readonly isBeyondChosen: boolean;
   /** The entries up to this index are known to be committed. */
   readonly committed: number;
@@ -129,10 +129,13 @@ interface Remains {
 
 /**
  * Plans how to recover a cluster from the data directories of its surviving scribes and its archive. Changes neither.
- * Rejects with CHANGE_REFUSED if the survivors are a quorum with a complete log and so need no recovery, if a scribe
- * still runs, or if the best log belongs to a scribe without a vote. Rejects with BAD_OPTION if two directories are
- * copies of one disk, and with CORRUPT if the start of the best log was dropped and no snapshot can be read. Other
- * errors, such as LOCKED or STORE_FAILED, mean that a directory or the archive cannot be used.
+ *
+ * Rejects with:
+ * - CHANGE_REFUSED if the survivors are a quorum with a complete log, and so need no recovery. Also if a scribe is
+ *   still running, or if the best log belongs to a scribe without a vote.
+ * - BAD_OPTION if two directories are copies of one disk.
+ * - CORRUPT if the start of the best log was dropped, and no snapshot can be read.
+ * - Other errors, such as LOCKED or STORE_FAILED, if a directory or the archive cannot be used.
  */
 export function planRecovery(
   directories: readonly string[],
@@ -149,7 +152,7 @@ export function planRecovery(
     const { start, last: through, configuration, archive } = history;
     if (through.index < best.scribe.log.logStart.index) throw noSnapshot(best);
     if (configuration === null)
-      throw new ScriptoriumError('NOT_FORMATTED', `${chosen.directory} holds no members of a cluster that can be read`);
+      throw new ScriptoriumError('NOT_FORMATTED', `${chosen.directory} holds no readable cluster configuration`);
     const isHere = (uuid: StorageUuid): boolean => survivors.some(({ identity }) => identity.storageUuid === uuid);
     const { configuration: quorums } = configuration;
     const isBeyondChosen = !best.has(through);
@@ -157,8 +160,9 @@ export function planRecovery(
       survivors.some(({ identity, directory }) => identity.storageUuid === uuid && !wasCut(directory));
     const isQuorum = isVoteQuorum(quorums, canStart) && isCommitQuorum(quorums, canStart);
     if (isQuorum && missing.length === 0 && !isBeyondChosen && (await isWhole(best)))
-      throw refusal('these directories are a quorum: nothing is lost, start their scribes');
-    // An entry that only the archive has may have removed the chosen scribe. Then use the scribe's own configuration.
+      throw refusal('these directories are a quorum, so no recovery is needed; start their scribes');
+    // If the archive continues beyond the chosen log, one of its later entries may have removed the chosen scribe from
+    // the cluster. In that case, look up the scribe's address in the configuration of its own log.
     const address = voterAddress(chosen, (isBeyondChosen && (await best.configuration())) || quorums);
     await refuseRunning(membersOf(quorums), chosen.identity.clusterId);
     const { archived, bytes, ...dataBlobs } = await countDataBlobs(history, options.progress);
@@ -203,9 +207,9 @@ async function withRemains<T>(
     const [best] = ranked;
     const { clusterId } = best.scribe.identity;
     if (scribes.some(({ identity }) => identity.clusterId !== clusterId))
-      throw new ScriptoriumError('WRONG_CLUSTER', 'the directories are of different clusters');
+      throw new ScriptoriumError('WRONG_CLUSTER', 'the directories belong to different clusters');
     if (new Set(scribes.map(({ identity }) => identity.storageUuid)).size < scribes.length)
-      throw new ScriptoriumError('BAD_OPTION', 'two of the directories are copies of one disk; name the newer one');
+      throw new ScriptoriumError('BAD_OPTION', 'two of the directories are copies of one disk; pass only the newer');
     const url = archiveUrl === undefined ? (await best.configuration())?.archive?.url : archiveUrl;
     const archive = url == null ? null : await openArchive({ url, keyFile, clusterId }).catch(unusable);
     try {
@@ -218,13 +222,13 @@ async function withRemains<T>(
 }
 
 /**
- * Turns an error from the archive into a refusal to recover. The archive may have acknowledged entries that no disk
- * has, so only the operator may decide to recover without it.
+ * Turns an error from the archive into a refusal to recover. The archive may hold acknowledged entries that no
+ * surviving disk has, so only the operator may decide to recover without it.
  */
 function unusable(cause: unknown): never {
   if (!isScriptoriumError(cause)) throw cause;
-  const remedy = 'if it has moved, give --from-archive; if it is lost for ever, --without-archive';
-  const message = `the archive cannot be used, so nothing was made: ${cause.message}; ${remedy}`;
+  const remedy = 'if it has moved, pass its URL with --from-archive; if it is permanently lost, pass --without-archive';
+  const message = `the archive cannot be used, so nothing was recovered: ${cause.message}; ${remedy}`;
   throw new ScriptoriumError(cause.code, message, { cause, outcome: 'not-executed' });
 }
 
@@ -232,7 +236,7 @@ const noSnapshot = ({ scribe: { directory, log } }: SurvivingLog): ScriptoriumEr
   new ScriptoriumError(
     'CORRUPT',
     `the log in ${directory} begins after entry ${log.logStart.index}, and none of these disks can read a snapshot ` +
-      'of what was before; name a directory that has one, or the others without this one',
+      'of the earlier entries; add a directory that has such a snapshot, or try again without this directory',
   );
 
 /** Returns whether this log can be read to its end from the disks alone. */
@@ -266,8 +270,8 @@ function voterAddress({ identity, directory }: Survivor, configuration: Configur
   const voter = votersOf(configuration).find(({ storageUuid }) => storageUuid === identity.storageUuid);
   if (voter !== undefined) return voter.address;
   throw refusal(
-    `${directory} has the best log, but ${identity.scribeId} is no voter by it, ` +
-      'so recovery cannot use that log: name the others without it',
+    `${directory} has the best log, but ${identity.scribeId} is not a voter according to that log, ` +
+      'so recovery cannot use it; try again without this directory',
   );
 }
 
@@ -278,17 +282,17 @@ async function refuseRunning(members: readonly ScribeMember[], clusterId: string
   )) {
     if (asked.refusal !== null && asked.refusal.code !== 'WRONG_CLUSTER')
       throw refusal(
-        `a server runs at a scribe's address (${asked.refusal.message}): stop it and name its directory too`,
+        `a server runs at a scribe's address (${asked.refusal.message}); stop it, and pass its directory too`,
       );
     const running = scribeIn(asked);
     if (running !== null)
-      throw refusal(`scribe ${running.scribeId} runs at ${running.address}: stop it and name its directory too`);
+      throw refusal(`scribe ${running.scribeId} runs at ${running.address}; stop it, and pass its directory too`);
   }
 }
 
 /**
- * Creates a new cluster with one scribe in the empty or missing directory `into`. Copies the recovered log to it. If
- * the process is killed meanwhile, `into` holds no cluster file: remove it and try again.
+ * Creates a new cluster with one scribe in the directory `into`, which must be empty or missing, and copies the
+ * recovered log to it. If the process is killed partway, `into` has no cluster file. Remove `into` and try again.
  */
 export async function recover(
   plan: RecoveryPlan,
@@ -329,7 +333,7 @@ export async function recover(
     await writeClusterFile(path, file);
   } catch (error) {
     if (isMade) await emptyDirectory(location.directory);
-    // Removing may fail, because the directory may be a mount point or may have held data before.
+    // Ignore a failure: the directory may be a mount point, or may hold files that were there before.
     await rmdir(location.directory).catch(() => {});
     throw error;
   }
@@ -346,7 +350,7 @@ interface Copying extends Remains, RecoverOptions {
 
 const changed = (): ScriptoriumError => refusal('a directory or the archive has changed since the plan was made');
 
-/** Copies the snapshot, the old log and their bundles. The old archive is removed from every configuration. */
+/** Copies the snapshot, the old log and their bundles. Removes the old archive's setting from every configuration. */
 async function copyLog({ logs, history, plan, target }: Copying): Promise<void> {
   const { start, archive } = history;
   const codes = [start?.snapshot.code];
@@ -392,7 +396,7 @@ async function copyDataBlobs({
       if (bytes !== null && cold !== undefined && id <= coldThrough) await cold.putOnlyCopy(id, [bytes]);
       else if (bytes !== null) await target.storeDataBlob({ id, size: bytes.length, pieces: () => piecesOf(bytes) });
       else if (onDisks !== null) {
-        // A block that none of the disks can read stays unreadable; the others are saved.
+        // Copy the readable blocks. A block that none of the disks can read stays unreadable in the new copy.
         const { size, sources } = onDisks;
         await target.storeDataBlob({ id, size, pieces: () => readBlob(sources, id, size, { onLost() {} }) });
       } else if (!history.hasInLog(id) && ++lost > plan.dataBlobs.lost) throw changed();
@@ -415,7 +419,7 @@ async function appendOpening({ history, plan, file, target, own, hold, coldThrou
   const place = {
     term: nextTerm(plan),
     firstIndex: last.index + 1,
-    timestampMillis: millis, // Keep the old log's time, because this machine's clock may be wrong.
+    timestampMillis: millis, // Reuse the old log's last timestamp, because this host's clock may be wrong.
   };
   const configuration = {
     scribes: file.scribes,
@@ -436,7 +440,7 @@ function inspect({ scribe: { directory, identity, log, damage }, tail, commit }:
 
 /**
  * Sorts the logs, best first. The best is the most up-to-date log that has all entries known to be committed. A log may
- * lack committed entries if its disk was restored from an old copy.
+ * be missing committed entries if its disk was restored from an old copy.
  */
 function bestFirst(logs: readonly SurvivingLog[]): [SurvivingLog, ...SurvivingLog[]] {
   const byTail = logs.toSorted((left, right) => compareIds(right.tail, left.tail));

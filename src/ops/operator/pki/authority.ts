@@ -2,13 +2,13 @@
  * The certificate authority of a cluster whose operator manages certificates with `scriptorium certificate`. The
  * authority is a directory with these files:
  * - `ca.key`: the private key that signs certificates.
- * - `ca.crt`: the certificates of the authority that servers and clients must trust, here called the bundle.
+ * - `ca.crt`: the authority's own certificates, which servers and clients must trust. This file calls it the bundle.
  * - `issued.crt`: every certificate that was issued to a holder, that is, to a server, client or operator.
  * - `revoked`: the serial numbers of revoked certificates.
  * - `optional`: exists only while the cluster migrates to TLS and still accepts connections without it.
  *
- * Servers need copies of `ca.crt`, `revoked` and `optional`. certificates.ts manages the holders' directories with
- * those copies, and own-certificate.ts renews the certificate of a running server.
+ * Each holder has a directory with its certificate and with copies of `ca.crt`, `revoked` and `optional`.
+ * certificates.ts manages those directories, and own-certificate.ts renews the certificate of a running server.
  */
 import { createPrivateKey, type X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -99,14 +99,15 @@ export class Authority {
   static async open(directory: string): Promise<Authority> {
     const bad = (why: string, cause?: unknown): ScriptoriumError =>
       new ScriptoriumError('BAD_OPTION', `no certificate authority in ${directory}: ${why}`, { cause });
-    if (!hasAuthority(directory)) throw bad('`scriptorium certificate init` makes one, --ca names another directory');
+    if (!hasAuthority(directory))
+      throw bad('create one with `scriptorium certificate init`, or give another directory with --ca');
     try {
       const [key, bundle] = await Promise.all(
         ['ca.key', 'ca.crt'].map((name) => readFile(join(directory, name), 'utf8')),
       );
       const privateKey = createPrivateKey(key!);
       const own = certificatesIn(bundle!).find((certificate) => certificate.checkPrivateKey(privateKey));
-      if (own === undefined) throw new Error('ca.key fits no certificate in ca.crt');
+      if (own === undefined) throw new Error('ca.key matches no certificate in ca.crt');
       return new Authority(directory, key!, own, bundle!, (await readIfThere(join(directory, 'revoked'))) ?? '');
     } catch (cause) {
       throw bad((cause as Error).message, cause);
@@ -147,8 +148,8 @@ export class Authority {
   }
 
   /**
-   * Signs code as a worker of the cluster would, for a restore. It uses a throwaway certificate and key. Neither is
-   * stored, so the certificate never needs to be listed, renewed or revoked.
+   * Signs the code of a restored cluster, because workers with certificates accept only code that a worker has signed.
+   * This uses a throwaway worker certificate and key, which are not in `issued.crt` and need no renewal or revocation.
    */
   async vouchFor(clusterId: string, code: Uint8Array): Promise<string> {
     const { issueCertificate } = await import('../../../net/tls/issue.ts');
@@ -183,12 +184,12 @@ export class Authority {
     return [...new Map((await this.issued()).map((issued) => [holderOf(issued.name), issued])).values()];
   }
 
-  /** Revokes all certificates of a holder, such as `scribe/a`. Returns how many were not revoked before. */
+  /** Revokes all certificates of a holder, such as `scribe/a`. Returns the number of newly revoked certificates. */
   async revoke(holder: string): Promise<number> {
     const all = (await this.issued()).filter(({ name }) => holderOf(name) === holder);
     if (all.length === 0) {
       const known = (await this.newest()).map(({ name }) => holderOf(name)).join(', ');
-      throw new ScriptoriumError('BAD_OPTION', `no certificate was made for ${holder}; there are some for ${known}`);
+      throw new ScriptoriumError('BAD_OPTION', `no certificate was issued to ${holder}; the holders are: ${known}`);
     }
     // Revoke expired certificates too, because they could otherwise be renewed.
     const valid = all.filter(({ isRevoked }) => !isRevoked);
@@ -205,11 +206,11 @@ export class Authority {
    */
   async replace(clusterId: string): Promise<Authority> {
     if (certificatesIn(this.#bundle).length > 1)
-      throw refused('a replacement is under way; `certificate replace-ca --finish` ends it');
+      throw refused('a key replacement is already in progress; finish it with `certificate replace-ca --finish`');
     const { createAuthority } = await import('../../../net/tls/issue.ts');
     const { certificate, key } = await createAuthority(clusterId, AUTHORITY_DAYS);
-    // Write the bundle first. After a crash between the two writes, it still has the certificate of the key in
-    // `ca.key`.
+    // Write `ca.crt` first, with both certificates. After a crash between the two writes, the old key in `ca.key` then
+    // still has its certificate.
     await replaceFile(join(this.directory, 'ca.crt'), `${certificate.trimEnd()}\n${this.#bundle}`);
     await replaceFile(join(this.directory, 'ca.key'), key);
     return await Authority.open(this.directory);
@@ -223,8 +224,9 @@ export class Authority {
     const dependent = (await this.newest()).filter((one) => !one.isCurrent && !one.isRevoked && !one.hasEnded);
     if (dependent.length > 0)
       throw refused(
-        `the former authority has signed the certificates of ${dependent.map(({ name }) => holderOf(name)).join(', ')}; ` +
-          'make them anew with `certificate renew --all`, or withdraw them with `certificate revoke`',
+        `the certificates of ${dependent.map(({ name }) => holderOf(name)).join(', ')} ` +
+          'are still signed by the former authority; ' +
+          'renew them with `certificate renew --all`, or revoke them with `certificate revoke`',
       );
     await replaceFile(join(this.directory, 'ca.crt'), this.#own.toString());
     return await Authority.open(this.directory);

@@ -1,8 +1,8 @@
 /**
  * Creates and renews the certificate directories of servers, clients and operators. Each such directory has its
  * holder's `tls.key` and `tls.crt`, and copies of the files `ca.crt` and `revoked` of the certificate authority
- * (authority.ts). The operator keeps these directories below the directory of the cluster file, where they are updated
- * together, and copies them from there to the hosts.
+ * (authority.ts). The operator keeps all these directories under the directory of the cluster file, so that one command
+ * can update them together. From there, the operator copies them to the hosts.
  */
 import { createPrivateKey, type X509Certificate } from 'node:crypto';
 import { readdir, rm } from 'node:fs/promises';
@@ -66,7 +66,7 @@ export async function certify(
 }
 
 /**
- * Creates whichever of the following a cluster still lacks for TLS: the authority, a certificate for each scribe in
+ * Creates whichever of the following a cluster does not have yet: the authority, a certificate for each scribe in
  * `root/<scribe id>/tls`, and a certificate for the operator in `root/tls`. With `isOptional`, a new authority allows
  * connections without TLS until `Authority.require` is called. Returns the directories of the new certificates.
  */
@@ -90,7 +90,8 @@ export async function certifyCluster(
   if (other != null && !hasAuthority(authorityDirectory))
     throw new ScriptoriumError(
       'BAD_OPTION',
-      `${other.directory} has a certificate already, but ${authorityDirectory} no authority; --ca says where it is`,
+      `${other.directory} already has a certificate, but there is no authority in ${authorityDirectory}; ` +
+        'give the directory of the authority with --ca',
     );
   const authority = hasAuthority(authorityDirectory)
     ? await Authority.open(authorityDirectory)

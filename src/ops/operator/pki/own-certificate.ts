@@ -61,12 +61,16 @@ async function pollOnce(
   const ends = known.certificate.validTo;
   if (!hasAuthority(authority)) {
     if (endsSoon(known.certificate))
-      warn({ ends }, 'the certificate of this server ends soon: renew it and copy it here');
+      warn({ ends }, 'the certificate of this server expires soon: renew it, and copy the new files to this host');
     return;
   }
   if (!(await isDue(known))) return;
   const renewed = await renew(await Authority.open(authority), known);
   if (renewed === null)
-    warn({ ends }, 'the certificate of this server ends soon, and was withdrawn or is of another authority');
+    warn(
+      { ends },
+      'the certificate of this server expires soon, and cannot be renewed: it was withdrawn, or another authority ' +
+        'signed it',
+    );
   else log.info({ directory, ends: renewed.certificate.validTo }, 'renewed the certificate of this server');
 }

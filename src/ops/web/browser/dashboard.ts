@@ -64,9 +64,9 @@ const eventOf = ({ kind, ageMillis, ago, text }: DashboardData['events'][number]
   element('li', kind, element('time', '', `${timeOf(ageMillis)} (${ago} ago)`), element('span', '', text));
 
 /**
- * Returns the events to mark in a chart because they can explain a dip or a spike, the most important kinds first.
- * `newest` is the time of the chart's last value, in seconds since 1970. A later event is drawn at that time until the
- * chart catches up with it.
+ * Returns the events that a chart marks because they can explain a dip or a spike. The most important kinds come first.
+ * `newest` is the time of the chart's last value, in seconds since 1970. An event after `newest` is drawn at `newest`
+ * until the chart has newer values.
  */
 const chartEvents = (newest: number): ChartEvent[] =>
   ['outage', 'leader', 'lost']
@@ -145,7 +145,7 @@ async function poll(): Promise<void> {
   } catch (error) {
     document.body.className = 'stale';
     const reason = (error as Error).message;
-    showVerdict('bad', [`${location.host} does not answer: these values are old. Try another server. (${reason})`]);
+    showVerdict('bad', [`${location.host} does not answer, so this page is outdated. Try another server. (${reason})`]);
     return;
   } finally {
     setTimeout(poll, 1000);

@@ -33,7 +33,7 @@ export interface Chart {
   readonly isLogarithmic?: boolean;
   /** Takes the whole width of the page. */
   readonly isWide?: boolean;
-  /** The x axis. Its values must have an order; show unordered categories in a table with bars instead. */
+  /** The x axis. It must be an ordered scale. For unordered categories, use a table with bars instead of a chart. */
   readonly x: {
     readonly label: string;
     readonly values: readonly number[];
@@ -62,7 +62,7 @@ export interface Chart {
   readonly goal?: { readonly value: number; readonly label: string };
 }
 
-/** The response of `/cluster`, as far as the dashboard uses it. The values of `health` and `kind` are CSS classes. */
+/** The fields of the response to `/cluster` that the dashboard uses. `health` and `kind` hold names of CSS classes. */
 export interface DashboardData {
   readonly clusterId: string;
   readonly health: string;

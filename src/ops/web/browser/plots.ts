@@ -32,7 +32,7 @@ export function formatValue(value: number | null | undefined, unit: string): str
   return value >= 1000 ? `${precise(value / 1000)} ms` : `${precise(value)} µs`;
 }
 
-/** Returns an axis in the page's colours, without grid lines. `valueAxis` adds those for the y axis. */
+/** Returns an axis in the page's colours, without grid lines. `valueAxis` adds grid lines for the y axis. */
 export const themedAxis = (): uPlot.Axis => ({
   stroke: css('--faint'),
   font: '12px system-ui, sans-serif',
@@ -42,14 +42,17 @@ export const themedAxis = (): uPlot.Axis => ({
   ticks: { stroke: css('--line'), width: 1, size: 5 },
 });
 
-/** Returns each of `digits` times each power of ten, such as 1, 2, 5, 10, 20, 50, covering at least `min` to `max`. */
+/**
+ * Returns round numbers that cover at least `min` to `max`: each of `digits` multiplied by each power of ten. For
+ * example, the digits 1, 2 and 5 give 1, 2, 5, 10, 20, 50 and so on.
+ */
 function roundValues(digits: readonly number[], min: number, max: number): number[] {
   const first = Math.floor(Math.log10(min)) - 1;
   const powers = Array.from({ length: Math.ceil(Math.log10(max)) - first + 2 }, (_, at) => first + at);
   return powers.flatMap((power) => digits.map((digit) => Number(`${digit}e${power}`)));
 }
 
-/** Chooses the ticks of a logarithmic axis: the powers of ten or, if fewer than three fit, also their 2× and 5×. */
+/** Chooses the ticks of a logarithmic axis: 1, 10, 100, … or, if fewer than three of those fit, 1, 2, 5, 10, … */
 const logarithmicSplits: uPlot.Axis.Splits = (_plot, _axis, min, max) => {
   const within = (digits: readonly number[]): number[] =>
     roundValues(digits, min, max).filter((value) => value >= min * 0.999 && value <= max * 1.001);
@@ -131,7 +134,7 @@ export const plotData = (x: readonly number[], lines: readonly Line[]): uPlot.Al
   ...lines.map(({ values }) => [...values]),
 ];
 
-/** Calls `redraw` when the page's width or colour scheme changes. A canvas does not adapt to either by itself. */
+/** Calls `redraw` when the page's width or colour scheme changes. A canvas does not adapt to either automatically. */
 export function onRestyle(redraw: () => void): void {
   let width = document.body.clientWidth;
   new ResizeObserver(() => {

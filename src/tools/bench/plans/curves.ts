@@ -29,21 +29,24 @@ export interface CurveOptions {
 /** The load with which large records are measured. */
 export const LARGE = { batch: 1, valueBytes: 64 * 1024, outstanding: 64, rate: null };
 
-/** Whether a workload is measured with large records. The others store values, so their state would grow too large. */
+/**
+ * Whether a workload is measured with large records. The other workloads keep their values in memory, so their state
+ * would grow too large.
+ */
 export const takesLarge = (workload: WorkloadName): boolean => ['append', 'synthetic', 'journal'].includes(workload);
 
 const MEBIBYTE = 1024 * 1024;
 const MAX_CALLS_IN_FLIGHT = 16_384;
 /** The total time divided by this number gives the base duration of a trial. */
 const TRIALS_IN_RUN = 120;
-/** A trial lasts at least as long as this many consecutive calls. A shorter one would mostly measure its ramp-up. */
+/** A trial lasts at least as long as this many consecutive calls take. A shorter trial would be mostly ramp-up. */
 const CALLS_IN_TRIAL = 8;
 /** The fixed rates at which large records are written, as shares of their peak throughput. */
 const SHARES_OF_PEAK = [0.1, 0.2, 0.35, 0.5, 0.65, 0.8, 1, 1.2];
-/** The calls in flight are limited to about as many as the system serves in this time. */
+/** The number of calls in flight is limited to about as many as the system completes in this time. */
 const QUEUE_SECONDS = 3;
 const LOWEST_CALLS_PER_SECOND = 20;
-/** The run may spend up to `share` of its duration, in addition, on waiting for snapshots to finish. */
+/** A run may be extended by up to `share` of its duration, to wait for snapshots to finish. */
 const SNAPSHOT_WAIT = { share: 0.25, pollMillis: 200 };
 
 /** Returns the wanted number of calls in flight, reduced to the limits on calls and bytes in flight. */
@@ -101,7 +104,7 @@ async function measureLarge(bench: Bench, trial: number): Promise<void> {
     await Promise.allSettled(holds.map((it) => it.next()));
     await measure(lasting(1));
     const reads: BenchReport[] = [];
-    // A scribe sends several mebibytes at once, so a slow system needs a longer measurement.
+    // A scribe sends several mebibytes per reply, so a slow system needs a longer measurement to see enough replies.
     const seconds = Math.max(3 * trial, (2 * outstanding) / (peak || 1));
     for (const readers of [holds.length, 2 * holds.length])
       reads.push(await measureReads(bench, scan, readers, seconds));
@@ -145,8 +148,9 @@ export const curves =
       const { batch, valueBytes } = kind;
       const name = `Highest rate, ${batch} per call: ${formatSize(valueBytes)}, p99 within ${formatMicros(p99Micros)}`;
       note(`bench: h${name.slice(1)}`);
-      // A closed-loop load comes first. It warms up the JIT compiler, and shows the search where to start. Its callers
-      // are limited so that all calls end before their deadline, even if they are served one at a time.
+      // A closed-loop load comes first. It warms up the JIT compiler, and gives the search for the highest rate a
+      // starting point. The number of callers is limited so that all calls end before their deadline, even if they are
+      // served one at a time.
       const callers = boundedCalls(kind, Math.min(1024, (QUEUE_SECONDS * lone.result.throughput) / batch));
       const found = await highestRate({
         p99Micros,

@@ -2,10 +2,11 @@
  * Searches for the highest fixed rate of writes at which the p99 latency meets a goal. A trial runs one rate, and
  * either passes or misses the goal.
  *
- * A binary search would not work, because the noise is one-sided. A snapshot or a noisy neighbour can make trials miss
- * at any rate, for several seconds in a row. But no trial passes above the system's capacity. So the search has two
- * phases. Short trials find a starting point, and each miss is tried a second time. Then longer trials, called
- * confirmations, step up after a pass and down after a miss. The result is the highest confirmation that passed.
+ * A binary search would not work, because a single false miss would mislead it. A snapshot or a noisy neighbour can
+ * make trials miss at any rate, for several seconds in a row. A pass is reliable, however: no trial passes above the
+ * system's capacity. So the search has two phases. Short trials find a starting point, and each miss is tried a second
+ * time. Then longer trials, called confirmations, raise the rate after a pass and lower it after a miss. The result is
+ * the highest rate at which a confirmation passed.
  */
 
 import type { Hardware } from '../../load/hardware.ts';
@@ -24,7 +25,7 @@ export interface Search {
   measure(rate: number, length: number): Promise<BenchReport>;
 }
 
-/** The search tries only rates on a fixed scale of levels, 6 % apart, so that all runs try the same rates. */
+/** The search tries only rates on a fixed scale, so that all runs try the same rates. Its levels are 6 % apart. */
 const LEVELS_PER_DECADE = 40;
 /** The number of levels that doubles the rate. */
 const DOUBLE = 12;
@@ -33,7 +34,9 @@ const levelOf = (rate: number): number => Math.round(LEVELS_PER_DECADE * Math.lo
 
 /** The first step between confirmations, in levels. */
 const STRIDE = 4;
-/** The usual number of confirmations. The search exceeds `max` only until it has a pass, and a miss at or above it. */
+/**
+ * The usual number of confirmations. The search continues beyond `max` until it has a pass and a miss at or above it.
+ */
 const CONFIRMATIONS = { min: 6, max: 12 };
 /** The duration of a confirmation, as a multiple of the base duration. */
 const CONFIRMATION_LENGTH = 4;
@@ -57,9 +60,9 @@ const keeps = (step: BenchReport, micros: number, percentile: 'p50' | 'p99' = 'p
  * Returns the range of rates in which a repeated search would probably end. `floor` is the lowest level at which a
  * confirmation missed, or the level of the result if that is lower.
  *
- * A single pause can decide a p99, so narrow passes and misses are not repeatable. The lower bound therefore needs a
- * clear pass, with a p99 at most halfway from the best p99 to the goal. The upper bound lies just above the last rate
- * at which the median met the goal, since beyond that rate the system is overloaded.
+ * A single pause can decide a p99, so a trial that passes or misses narrowly is not repeatable. The lower bound
+ * therefore needs a clear pass: one whose p99 is at most `(best p99 + goal) / 2`. The upper bound lies just above the
+ * highest rate at which the median latency met the goal, since beyond that rate the system is overloaded.
  */
 function rangeOfTrials(trials: readonly Trial[], floor: number, p99Micros: number): [low: number, high: number] {
   const levels = (where: (trial: Trial) => boolean): number[] => trials.filter(where).map(({ level }) => level);
@@ -129,8 +132,8 @@ export async function highestRate(search: Search): Promise<Omit<Answer, 'name'>>
   return {
     unit: 'writes/s',
     value: isKept ? rateAt(found) : 0,
-    // Very short trials get no range. They agree with each other while the JIT compiler is still warming up, but
-    // another run would not reproduce them.
+    // Report no range if the trials were very short. Such trials run while the JIT compiler is still warming up. They
+    // agree with each other, but another run would not reproduce them.
     range: step.result.seconds < MIN_RANGE_SECONDS ? null : [isKept ? low : 0, high],
     time: step.time,
     limit: commonLimit(misses.map((it) => whyMissed(it.step, closed, hardware, p99Micros))),

@@ -13,9 +13,9 @@ import { commonLimit } from './highest-rate.ts';
 
 /** The load is measured in this many consecutive parts. Each part gets its own bottleneck analysis. */
 const PARTS = 30;
-/** The throughput must fall below this share of its earlier level. A smaller change is normal on a shared host. */
+/** A drop means throughput below this share of its earlier level. Smaller changes are normal on a shared host. */
 const DROP = 0.7;
-/** A drop must last this many seconds, and this share of the run. A shorter one may be just a snapshot or a stall. */
+/** A drop must last at least `seconds`, and at least `share` of the run. A shorter dip may be a snapshot or a stall. */
 const SHORTEST = { seconds: 3, share: 0.05 };
 
 /**
@@ -34,8 +34,8 @@ export function dropIn(values: readonly number[]): number | null {
   }
   const bound = DROP * (median(values.slice(0, best.at)) ?? 0);
   const after = values.slice(best.at);
-  // Compare means, because a throttled disk may still let bursts through. Check the last quarter separately, to tell a
-  // lasting drop from a temporary dip.
+  // Use the mean after the drop, because a throttled disk may still let bursts through. Check the last quarter
+  // separately, to distinguish a lasting drop from a temporary dip.
   return [after, after.slice(-Math.ceil(after.length / 4))].every((part) => mean(part) < bound) ? best.at : null;
 }
 
@@ -55,7 +55,8 @@ export const sustain =
       const parts = [...new Set(during.map(({ part }) => part))].filter((part) => !isKeptUp(part));
       const limits = hardware === null ? [] : parts.map((it) => limitOf(it, hardware));
       const limit = limits.length > 0 ? commonLimit(limits) : null;
-      // The report shows the threads of only one part. Choose the part whose measurements the limit's text quotes.
+      // The report shows the threads of only one part, which `time` identifies. Choose the part from which the reported
+      // bottleneck (`limit`) was derived, so that the numbers match.
       const { time } = parts.find((_, at) => limits[at] === limit) ?? during[during.length >> 1]?.part ?? run.steps[0]!;
       const answer = (what: string, unit: Answer['unit'], value: number, all: readonly number[]) => {
         const name = `${what} ${when}: ${settingOf(step)}`;
@@ -71,8 +72,8 @@ export const sustain =
     const middle = dropSecond ?? seconds.length >> 1;
     run.answers.push(
       ...answers('at first', seconds.slice(0, middle), run.hardware),
-      // Use the second hardware measurement only after a drop. Without a drop the load never met a slower disk, even
-      // if the disk was slower right afterwards.
+      // The hardware was measured before and after the run. Use the second measurement only if the throughput dropped.
+      // Otherwise the disk kept its speed throughout the load, even if it was slower right afterwards.
       ...answers('in the end', seconds.slice(middle), dropSecond === null ? run.hardware : run.sustained.hardware),
     );
   };

@@ -17,7 +17,7 @@ export interface AppendOptions {
    * prefix. If null, the commands are plain values, for a state machine that only counts them.
    */
   readonly prefix: string | null;
-  /** Whether to look for every acknowledged entry afterwards. Works only for a cluster that the benchmark started. */
+  /** Whether to check afterwards that every acknowledged entry is stored. Only if the benchmark started the cluster. */
   readonly verify: boolean;
 }
 

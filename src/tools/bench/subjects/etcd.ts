@@ -1,5 +1,5 @@
 /**
- * A benchmark subject for comparison: three etcd members on one disk. The load is sent to the leader as puts.
+ * Runs etcd for a comparison in `bench`: three etcd members on one disk. The load is sent to the leader as puts.
  *
  * The calls use gRPC, as etcd's own clients do, because the JSON gateway would make etcd look slower than it is. Only
  * two small message types are needed, so they are encoded by hand.
@@ -15,7 +15,7 @@ import { type ForeignServer, startServer, whenStarted } from './foreign-server.t
 import { UNOBSERVED } from './kv.ts';
 
 const MEMBERS = ['a', 'b', 'c'];
-/** Raises etcd's limits, to fit the largest calls of `bench` and a long load. etcd keeps every old value. */
+/** Raises etcd's limits for the largest calls of `bench`, and for long loads, since etcd keeps all old values. */
 const LIMITS = ['--max-txn-ops=10000', `--max-request-bytes=${8 * 2 ** 20}`, `--quota-backend-bytes=${8 * 2 ** 30}`];
 
 /** Encodes a length-delimited field of Protocol Buffers, which holds bytes or a nested message. */

@@ -1,4 +1,7 @@
-/** Runs the server of another store, such as etcd or Redis, as a child process that is killed when this one exits. */
+/**
+ * Runs the server of another store, such as etcd or Redis, for a benchmark to compare against. The server is a child
+ * process, which is killed when the benchmark's process exits.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { until } from '../../cluster/until.ts';
@@ -13,12 +16,12 @@ export interface ForeignServer {
 
 /** Starts the server process. Throws Unavailable if `program` is not installed. */
 export async function startServer(program: string, args: readonly string[]): Promise<ForeignServer> {
-  // The server gets its own process group, so that a Ctrl-C ends the load without also ending the server.
+  // The server gets its own process group, so that Ctrl-C stops the benchmark's load but does not reach the server.
   const server = spawn(program, args, { stdio: 'ignore', detached: true });
   await once(server, 'spawn').catch(() => {
     throw new Unavailable(`${program} is not installed`);
   });
-  const kill = (): boolean => server.kill('SIGKILL'); // no orderly stop is needed: the data is deleted
+  const kill = (): boolean => server.kill('SIGKILL'); // no graceful stop is needed, because the data will be deleted
   process.once('exit', kill); // covers exits without cleanup, such as after a second Ctrl-C
   const ended = once(server, 'close').then(() => process.off('exit', kill));
   return {

@@ -16,7 +16,7 @@ export interface JournalOptions {
   /** Where to create the temporary directory of the log. */
   readonly parentDirectory: string;
   readonly allowBuffered: boolean;
-  /** Whether to keep every entry and read it back. */
+  /** Whether to keep all entries, so that `readBack` can check that every acknowledged entry is in the log. */
   readonly verify: boolean;
 }
 
@@ -32,7 +32,7 @@ export const journalSubject = (options: JournalOptions): Promise<JournalSubject>
 async function openIn(directory: string, { allowBuffered, verify }: JournalOptions): Promise<JournalSubject> {
   const options = { directory: join(directory, 'log'), create: true, allowBuffered };
   let log = await DurableLog.open(options);
-  /** The index of the last entry that `follow` has read. Infinite if nothing follows the log. */
+  /** The index of the last entry that `follow` has read. Infinity if `follow` has not been called. */
   let readIndex = Number.POSITIVE_INFINITY;
   let scans = 0;
   let trimming = Promise.resolve();

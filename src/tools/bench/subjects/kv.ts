@@ -14,7 +14,7 @@ const SEQUENCE_DIGITS = 16;
 /** Keys are read back in groups of this size. With values of 1 MiB, reading all at once would exhaust the memory. */
 const KEYS_AT_ONCE = 50;
 
-/** Whether a value was written with this sequence number or a later one. Each value begins with its number. */
+/** Whether `value` comes from the write numbered `sequence` or a later one. A value begins with its write's number. */
 const isAsNew = (value: Reply, sequence: number): boolean =>
   typeof value === 'string' && Number(value.slice(0, SEQUENCE_DIGITS)) >= sequence;
 

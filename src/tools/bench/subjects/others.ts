@@ -21,7 +21,7 @@ import { GroupCommitStore, type StoreKind, Unavailable } from './store.ts';
 
 const require = createRequire(import.meta.url);
 
-/** Loads a database's package when it is first measured. Throws Unavailable if it is not installed or not built. */
+/** Loads a database's npm package on first use. Throws Unavailable if the package is not installed or not built. */
 function load<T>(name: string): T {
   try {
     return require(name) as T;
@@ -36,7 +36,7 @@ interface LmdbDatabase {
   close(): Promise<void>;
 }
 
-/** The lmdb package groups commits itself; its `flushed` promise resolves when all earlier puts are on disk. */
+/** The lmdb package does its own group commit. Its `flushed` promise resolves when all earlier puts are on disk. */
 const lmdb: StoreKind = {
   name: 'lmdb',
   async open(directory) {
@@ -93,7 +93,7 @@ const run = promisify(execFile);
 
 /**
  * Builds better-sqlite3 from the sources in its npm package, unless it is already built. `npm run setup` runs no
- * install scripts, so the package has no binary until it is first measured.
+ * install scripts, so the package has no binary until a benchmark first needs it.
  */
 async function buildSqlite(): Promise<void> {
   let folder: string;
@@ -103,7 +103,7 @@ async function buildSqlite(): Promise<void> {
     throw new Unavailable('better-sqlite3 is not installed');
   }
   if (existsSync(join(folder, 'build', 'Release', 'better_sqlite3.node'))) return;
-  process.stderr.write('bench: building better-sqlite3 from source, a minute or two\n');
+  process.stderr.write('bench: building better-sqlite3 from source, which takes a minute or two\n');
   const prefix = dirname(dirname(process.execPath));
   const headers = existsSync(join(prefix, 'include', 'node', 'node_api.h')) ? [`--nodedir=${prefix}`] : [];
   try {

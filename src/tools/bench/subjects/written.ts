@@ -1,8 +1,8 @@
-/** Remembers the acknowledged writes of all loads of a run, so that they can be looked for on the disks afterwards. */
+/** Remembers the acknowledged writes of a benchmark run, so that the run can check later that they are on the disks. */
 import { Acknowledgements } from '../../load/readback.ts';
 import type { Workload } from '../../load/workload.ts';
 
-/** Every load numbers its commands from 0. Adding this much for each earlier load makes the numbers unique. */
+/** Every load numbers its commands from 0. Command `n` of load `k` gets the unique number `k * LOAD_SEQUENCES + n`. */
 const LOAD_SEQUENCES = 1e12;
 
 export class Written {
@@ -15,8 +15,8 @@ export class Written {
   }
 
   /**
-   * Registers a new load, whose commands `command` creates. Returns the function to call for every acknowledged call of
-   * this load.
+   * Registers a new load. `command` is the function that creates the load's commands. Returns a function that must be
+   * called whenever a call of this load is acknowledged.
    */
   begin(command: Workload): (firstIndex: number, firstSequence: number, count: number) => void {
     const base = this.#loads.length * LOAD_SEQUENCES;

@@ -1,4 +1,4 @@
-/** Waits for the archive of a cluster to catch up. */
+/** Helpers with which a stress run waits for the archive of its cluster to catch up. */
 import type { Index } from '../../../core/types.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import { archiveStats } from '../../../ops/archive/service/status.ts';

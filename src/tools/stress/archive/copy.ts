@@ -1,6 +1,6 @@
 /**
- * The fault `copy`: starts a second cluster on a copy of the disks, as an operator might for an experiment. The copy is
- * configured with the same archive as the original, and must find out by itself that it may not write there.
+ * The stress fault `copy`: starts a second cluster on a copy of the disks, as an operator might for an experiment. The
+ * copy is configured with the same archive as the original, and must detect automatically that it must not write there.
  */
 import { existsSync } from 'node:fs';
 import { cp } from 'node:fs/promises';
@@ -14,15 +14,19 @@ import { scratchDirectory } from '../../cluster/scratch.ts';
 import { until } from '../../cluster/until.ts';
 import { archivedThrough, leaderStatus } from './archived.ts';
 
-/** Runs the copy until its worker raises the alarm `other-history`, and then removes the copy. */
+/**
+ * Runs the copy until its worker raises the alarm `other-history`, which says that the archive belongs to another
+ * cluster. Then removes the copy.
+ */
 export async function runCopy(cluster: Cluster): Promise<void> {
   const scratch = scratchDirectory();
   const copy = await layOut(cluster, scratch.path);
   const { id } = copy.workers[0]!;
   try {
     await copyDisks(cluster, copy);
-    // Copying may have cost the original its leader, or stalled the disk of the store. Wait until the original archives
-    // again. Before that, the copy looks like a cluster that has moved, and may rightly take the archive over.
+    // While its scribes were paused, the original may have lost its leader. Copying may also have stalled the disk that
+    // holds the archive. Wait until the original archives a new entry. Until then, the copy looks like the same cluster
+    // after a move, and would be right to take over the archive.
     await archivedThrough(cluster, (await leaderStatus(cluster)).tailIndex + 1);
     await copy.startAll();
     await until('the copy to keep out of the archive', async () =>
@@ -39,8 +43,8 @@ export async function runCopy(cluster: Cluster): Promise<void> {
 }
 
 /**
- * Lays out the copy: a majority of the scribes and one worker. They advertise the original addresses but listen on
- * other ports, to which other-network.ts redirects their connections.
+ * Chooses ports and directories for the copy, which has a majority of the scribes and one worker. Its servers advertise
+ * the original addresses but listen on other ports. other-network.ts redirects their connections to these ports.
  */
 async function layOut(cluster: Cluster, directory: string): Promise<LocalCluster> {
   const ports = await freePorts(2 * cluster.scribes.length + 4);
@@ -60,7 +64,7 @@ async function layOut(cluster: Cluster, directory: string): Promise<LocalCluster
   );
 }
 
-/** Copies the servers' directories. The scribes are paused meanwhile, which imitates a snapshot of their volumes. */
+/** Copies the servers' directories. The scribes are paused during the copy, to imitate a snapshot of their volumes. */
 async function copyDisks(cluster: Cluster, copy: LocalCluster): Promise<void> {
   const { id: worker } = copy.workers[0]!;
   await cp(cluster.clusterFile, clusterFileIn(copy.directory));

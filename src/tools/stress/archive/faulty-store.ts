@@ -30,7 +30,7 @@ const STORE_FAULTS = {
 };
 export type StoreFault = keyof typeof STORE_FAULTS;
 
-/** For each kind of object, how many of the newest are candidates for damage. A restore probably needs these. */
+/** For each kind of object, how many of the newest ones may be damaged. A restore is most likely to need the newest. */
 const RECENT = { segments: 5, snapshots: 1, parts: 1, dataBlobs: 100 };
 const SHARE_OF_DATA_BLOBS = 0.25;
 
@@ -70,9 +70,10 @@ export class FaultyStore {
   }
 
   /**
-   * Permanently damages one recent object of the log and one of the newest snapshot. Also damages some data blobs, but
-   * only while `during` runs, because the archive may hold the only copy of a cold data blob. `during` resolves with
-   * its duration as text. This method resolves with a description of the damage, for the report.
+   * Applies `fault` permanently to one recent archive segment, and to one object of the newest snapshot. Also damages
+   * some data blobs, but only while `during` runs, because the archive may hold the only copy of a cold data blob.
+   * `during` must resolve with a text that says how long it took. Resolves with a description of the damage, for the
+   * report.
    */
   async damage(clusterId: string, fault: StoreFault, random: Random, during: () => Promise<string>): Promise<string> {
     const hurt = (path: string): Victim => {

@@ -22,8 +22,8 @@ export async function checkRestore(
   const before = await leaderStatus(cluster);
   await archivedThrough(cluster, before.commitIndex);
   const { damaged, repaired } = store.counts;
-  // The leader scrubs the archive slowly on purpose, so repair the remaining damage now. Objects whose data the scribes
-  // no longer have stay damaged, but they precede the newest snapshot, so the restore does not need them.
+  // The leader's own scrubbing is deliberately slow, so repair the remaining damage now. An object stays damaged if the
+  // scribes no longer have its data. Such objects precede the newest snapshot, so the restore does not need them.
   const verified = await scriptorium('archive', 'verify', '--repair', '--cluster', cluster.clusterFile);
   const initFlags = [...(options.initFlags ?? []), '--from', store.url];
   const restored = await Cluster.create({

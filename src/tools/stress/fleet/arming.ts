@@ -13,7 +13,7 @@ import { quote } from '../../fleet/shell.ts';
 /** The watchdog undoes a fault after this time. No fault is meant to last more than 4 s. */
 const DEADLINE_SECONDS = 20;
 
-/** A shell line that extends PATH, because not every user has the network and disk tools on it. */
+/** A shell line that adds the folders of the network and disk tools to PATH. Not every user's PATH includes them. */
 export const WITH_SYSTEM_TOOLS = 'PATH="$PATH:/usr/sbin:/sbin"';
 
 /** A line for an undo script. It skips the rest of the script if the fleet is being removed. */
@@ -28,7 +28,10 @@ export interface FaultInjection {
   readonly undo: string;
 }
 
-/** Returns a shell command that runs `script` detached, so that it outlives ssh. Its `$0` is the undo script's path. */
+/**
+ * Returns a shell command that runs `script` in the background, so that it outlives the ssh session. In `script`, `$0`
+ * is the path of the undo script.
+ */
 export const detached = (script: string, sudo = ''): string =>
   `setsid ${sudo}sh -c ${quote(script)} "$undo" </dev/null >/dev/null 2>&1 9<&- &`;
 
@@ -46,8 +49,8 @@ ${undo}
 rm -f "$undo"`;
 
 /**
- * The watchdog's script. On SIGTERM or SIGHUP it undoes the fault at once. Some hosts send these signals to all
- * processes of a user who has logged out.
+ * The watchdog's script. On SIGTERM or SIGHUP it undoes the fault immediately, because some hosts send these signals to
+ * all processes of a user who has logged out.
  */
 const WATCHDOG = `left=${DEADLINE_SECONDS}
 trap left=0 TERM HUP
@@ -98,7 +101,7 @@ export async function withFaultsInjected<T>(
   const pathOn = ({ root }: Host): string => `${root}/undo/${file}`;
   const outcome = allEnded(
     injections.map((injection) =>
-      runOn(injection.host, `make ${name}`, armAndApply(pathOn(injection.host), injection)),
+      runOn(injection.host, `inject ${name}`, armAndApply(pathOn(injection.host), injection)),
     ),
   ).then(meanwhile);
   await Promise.allSettled([outcome]);

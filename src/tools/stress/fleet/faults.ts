@@ -68,7 +68,7 @@ async function leaderOf({ fleet, contacts }: Scene): Promise<Server> {
   const { workerId } = (await findLeader(contacts, RECOVERY_MILLIS)).status;
   const leader = fleet.workers.find(({ id }) => id === workerId);
   if (leader === undefined)
-    throw new Error(`worker ${workerId} leads, but does not belong to the fleet: stop that worker`);
+    throw new Error(`the leader, worker ${workerId}, does not belong to the fleet: stop that worker`);
   return leader;
 }
 
@@ -118,7 +118,7 @@ interface Flow {
   readonly port: number;
 }
 
-/** Returns the flows from `caller` to `server` and back, with the IP addresses that the inventory's host resolves. */
+/** Returns the flows from `caller` to `server` and back. Host names are resolved as the inventory's host sees them. */
 function flowsOf({ resolved }: Inventory, caller: Host, server: Server, all: readonly Server[]) {
   const addressesOf = ({ address }: Server): readonly string[] => resolved.get(splitAddress(address).host) ?? [];
   const { port } = splitAddress(server.address);
@@ -153,13 +153,16 @@ function cut({ host, sudo }: Inventory, flows: readonly Flow[]): FaultInjection 
 const droppedPackets = ({ host, sudo }: Inventory): string =>
   `${sudo}nft list table ${tableOf(host)} | awk '{ for (i = 1; i < NF; i++) if ($i == "packets") n += $(i + 1) } END { print n + 0 }'`;
 
-/** The script of `slowDown` prints this word if it could add a delay. Without netem it only limits the bandwidth. */
+/**
+ * The script of `slowDown` prints this word if it could add a delay. That needs netem, the kernel's network emulator.
+ * Without netem, the script only limits the bandwidth.
+ */
 const DELAYED = 'delayed';
 
 /**
- * Returns a fault that slows these flows down as they leave the host. Other traffic bypasses the queue. The host's own
- * configuration is safe: `tc qdisc add` fails unless the device has the kernel's default root qdisc, and deleting our
- * qdisc brings that default back.
+ * Returns a fault that slows these flows down as they leave the host. Other traffic bypasses the queue. The fault
+ * cannot destroy the host's own qdisc configuration: `tc qdisc add` fails unless the device has the kernel's default
+ * root qdisc, and deleting our qdisc brings that default back.
  */
 function slowDown(
   { host, sudo, devices }: Inventory,
@@ -223,7 +226,7 @@ function cutFor(
 
 /**
  * Returns a fault that deletes a scribe's data. The data cannot be brought back, so the undo script makes the blank
- * scribe a member in place of the old one. The script also succeeds if that has happened already.
+ * scribe a member in place of the old one. The script also succeeds if the scribe was already replaced.
  */
 function wiped(scene: Scene, scribe: Server): FaultInjection {
   const { host, id, directory } = scribe;
@@ -243,8 +246,8 @@ done`,
   };
 }
 
-// Disk faults. They affect the whole file system that holds the fleet's folder. The need OWN_DISK makes sure that the
-// host does not use that file system for anything else.
+// Disk faults. They affect the whole file system that holds the fleet's folder. They therefore require OWN_DISK, which
+// checks that the host does not use that file system for anything else.
 
 /** `stall` stops after this many stalls, even if its undo script never runs. */
 const MAX_STALLS = 200;
@@ -257,8 +260,8 @@ const freeze = ({ host, sudo, mountPoint }: Inventory): FaultInjection => ({
 });
 
 /**
- * Returns a fault that repeatedly blocks writes for `millis`. Each stall holds the lock of the undo script, so no stall
- * can begin after the undo.
+ * Returns a fault that repeatedly blocks writes for `millis`. During each stall, the loop holds the lock on the undo
+ * script (`$0`), which deletes itself when it runs. So no stall can overlap with the undo, or begin after it.
  */
 function stall(inventory: Inventory, millis: number): FaultInjection {
   const { host, apply, undo } = freeze(inventory);
@@ -309,7 +312,7 @@ const bootOf = (host: Host): Promise<string> => runOn(host, 'read the boot id', 
 const ask = async (host: Host, script: string): Promise<string> =>
   (await host.run(script, { timeoutMillis: ANSWER_MILLIS })).stdout;
 
-/** Forces a reboot. It avoids /proc/sysrq-trigger, which in a container would reboot the machine around it. */
+/** Forces a reboot. It avoids /proc/sysrq-trigger, which in a container would reboot the container's host machine. */
 async function force({ host, sudo }: Inventory): Promise<void> {
   const script = `said=$(${sudo}reboot -n -f 2>&1) || [ $? -gt 128 ] || echo "refused: $said"`;
   const said = await ask(host, `${WITH_SYSTEM_TOOLS}\n${script}`);
@@ -331,15 +334,15 @@ mounted" || echo "$boot"`,
     await pause(BETWEEN_MILLIS);
   }
   const what = hasBooted
-    ? `has no ${host.root} after its reboot: mount its disk`
-    : 'is not back from its reboot: start it';
+    ? `has rebooted, but ${host.root} is missing: mount its disk`
+    : 'has not come back from its reboot: start it';
   throw new Error(`${host.name} ${what}, and run \`scriptorium fleet up\` again (waited ${BOOT_MINUTES} minutes)`);
 }
 
 /**
- * Reboots all hosts at once. In every second round the disks are frozen for a moment first, which exposes a server that
- * acknowledges before its write has completed. Freezing a file system also syncs it, so the other rounds are needed to
- * expose a server that never syncs.
+ * Reboots all hosts at the same time. In every second round, the disks are frozen for a moment first. That exposes a
+ * server that acknowledges a write before it has completed. The other rounds expose a server that never syncs. A round
+ * with a freeze cannot do so, because freezing a file system also syncs it.
  */
 async function losePower(scene: Scene): Promise<string> {
   const { fleet, inventories, round, random } = scene;

@@ -25,7 +25,7 @@ export interface FleetOptions {
   /** The faults to inject. If the list is empty, the run uses all faults that the hosts support. */
   readonly faults: readonly FaultName[];
   readonly allowReboot: boolean;
-  /** The user has declared the state disposable, so the check for existing data is skipped. */
+  /** True if the user has declared the cluster's data disposable. The check for existing data is then skipped. */
   readonly allowRandomCommands?: boolean;
   readonly onLeftOut: (fault: FaultName, reason: string) => void;
   readonly onWaiting: (text: string) => void;
@@ -34,7 +34,7 @@ export interface FleetOptions {
 const ARMING = [tool('flock'), tool('setsid')];
 
 const refusal = (code: 'BAD_OPTION' | 'NOT_EMPTY' | 'UNREACHABLE', reason: string, remedy: string): ScriptoriumError =>
-  new ScriptoriumError(code, `${reason}; no fault was made: ${remedy}`, { outcome: 'not-executed' });
+  new ScriptoriumError(code, `${reason}; no fault was injected: ${remedy}`, { outcome: 'not-executed' });
 
 /** Returns the reason why a fault cannot be injected on these hosts, or null if it can. */
 function whyNot(name: FaultName, inventories: readonly Inventory[], allowReboot: boolean): string | null {
@@ -59,16 +59,16 @@ export function chooseFaults(
   const chosen = wanted.filter((name) => {
     const reason = whyNot(name, inventories, allowReboot);
     if (reason === null) return true;
-    if (faults.length > 0) throw refusal('BAD_OPTION', `--faults ${name}: ${reason}`, 'change that, or leave it out');
+    if (faults.length > 0) throw refusal('BAD_OPTION', `--faults ${name}: ${reason}`, 'fix that, or omit this fault');
     onLeftOut(name, reason);
     return false;
   });
   if (chosen.length === 0)
-    throw refusal('BAD_OPTION', 'these hosts support none of the faults', '--faults none only checks');
+    throw refusal('BAD_OPTION', 'these hosts support none of the faults', 'use --faults none to run only the checks');
   return chosen;
 }
 
-/** Waits until there is a leader and every server is ready and has its committed entries, so another fault is safe. */
+/** Waits until another fault is safe: there is a leader, and every server is ready and has all committed entries. */
 async function untilCaughtUp({ servers }: Fleet, contacts: Contacts): Promise<void> {
   const { commitIndex } = (await findLeader(contacts, RECOVERY_MILLIS)).status;
   const reached = async (role: string, address: string): Promise<number> => {
@@ -92,7 +92,7 @@ export async function healFleet(fleet: Fleet): Promise<void> {
   if (undone.includes(true)) await untilHealthy(fleet, fleet.hosts[0]!, () => {}).catch(unreachable);
 }
 
-/** Returns a target that injects faults. `joined` is the same cluster, as `joinCluster` has returned it. */
+/** Returns a target that injects faults into the fleet. It extends `joined`, the target that `joinCluster` returned. */
 export async function stressFleet(
   fleet: Fleet,
   contacts: Contacts,
@@ -101,14 +101,14 @@ export async function stressFleet(
 ): Promise<Target> {
   const data = options.allowRandomCommands ? null : await foreignData(joined.workers, joined.tls);
   if (data !== null)
-    throw refusal('NOT_EMPTY', `this cluster holds ${data}`, 'use another fleet, or --faults none, which only checks');
+    throw refusal('NOT_EMPTY', `this cluster holds ${data}`, 'use another fleet, or --faults none to only run checks');
   const inventories = await allEnded(fleet.hosts.map((host) => takeInventory(host, fleet))).catch(unreachable);
   const faults = chooseFaults(inventories, options);
   await untilCaughtUp(fleet, contacts).catch(unreachable);
   // The files that `fleet up` has installed may still be only in the page cache, where a reboot would lose them.
   if (faults.includes('power-loss'))
     await allEnded(fleet.hosts.map((host) => runOn(host, 'sync', `sync -f ${quote(host.root)} /etc`)));
-  // A power loss alternates between two variants (see `losePower`), so it is listed twice.
+  // A power loss has two variants, with and without frozen disks (`losePower`). List it twice, so that both occur.
   if (faults.includes('power-loss')) faults.push('power-loss');
   const next = orderOf(options.seed, faults);
   return {

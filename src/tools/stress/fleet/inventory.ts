@@ -1,6 +1,6 @@
 /**
  * Inspects a host of a fleet, without changing it, to find out which faults a stress run can inject there. The result
- * is an `Inventory`. Each fault lists its `Need`s, which say why an inventory rules the fault out.
+ * is an `Inventory`. Each fault has a list of `Need`s, which are checks of what the fault requires of a host.
  */
 import { readFileSync, readlinkSync } from 'node:fs';
 import { isIP } from 'node:net';
@@ -17,7 +17,7 @@ export interface Inventory {
   readonly tools: readonly string[];
   /** Where the file system of the fleet's folder is mounted. */
   readonly mountPoint: string;
-  /** Why this file system must be neither filled nor frozen, or null. */
+  /** The reason why a fault must not fill or freeze that file system, or null if a fault may do so. */
   readonly diskObstacle: string | null;
   /** Maps the host name of each server to the IP addresses that it resolves to on this host. */
   readonly resolved: ReadonlyMap<string, readonly string[]>;
@@ -31,11 +31,11 @@ const TOOLS = ['flock', 'setsid', 'tc', 'ip', 'fsfreeze', 'fallocate', 'reboot']
 /** Folders that the operating system needs. A file system that holds one of them must not be filled or frozen. */
 const SYSTEM_FOLDERS = ['/', '/etc', '/home', '/tmp', '/usr', '/var', '/var/lib', '/var/log', '/var/tmp'];
 /**
- * File systems that can be filled and frozen, by their names in `stat -f`. Others share their space with further file
- * systems or with memory, or cannot be frozen.
+ * File systems that can be filled and frozen, by their names in `stat -f`. Other types either cannot be frozen, or
+ * share their space with other file systems or with memory.
  */
 const PLAIN_FILE_SYSTEMS = ['ext2/ext3', 'xfs', 'f2fs'];
-/** Linux gives its first PID namespace this number. */
+/** The id of the initial PID namespace, which contains all containers. It is the same on every Linux system. */
 const FIRST_PID_NAMESPACE = 'pid:[4026531836]';
 
 /** Prints the files that any process has open for writing, as far as the user may see them. */
@@ -44,9 +44,11 @@ const WRITTEN_FILES = `ls -l /proc/[0-9]*/fd 2>/dev/null | sed -n 's|^l.w[^>]*> 
 /**
  * Returns the script that inspects a host. Each line of its output is a keyword followed by values.
  *
- * Two checks are for containers. A container's root is an overlay, and is taken to lie on the fleet's disk if both have
- * the same size. And `nft` is run, not just looked up, because the kernel may refuse it: the undo script of a partition
- * could then never succeed.
+ * Two details are for hosts that are containers:
+ * - A container's root is an overlay, which hides the disk below it. The script assumes that the overlay is on the same
+ *   disk as the fleet's folder if both report the same size.
+ * - `nft` may be installed although the kernel refuses its requests. The script that undoes a network partition could
+ *   then never succeed. So `nft` is run, and not just looked up.
  */
 const script = (root: string, names: readonly string[]): string => `${WITH_SYSTEM_TOOLS}
 root=${quote(root)}
@@ -125,12 +127,12 @@ export const OTHER_MACHINE: Need = (host) => (host.isOwnMachine ? 'this command 
 export const tool =
   (name: string): Need =>
   ({ tools }) =>
-    tools.includes(name) ? null : `it has no \`${name}\` that works`;
+    tools.includes(name) ? null : `it has no working \`${name}\``;
 
 export const DEFAULT_QDISCS: Need = ({ devices }) => {
   if (devices.size === 0) return 'no network device leads to the other hosts';
   const [device, qdisc] = [...devices].find(([, kind]) => kind !== '') ?? [];
-  return device === undefined ? null : `${device} has a qdisc of yours (${qdisc}), which would have to be replaced`;
+  return device === undefined ? null : `${device} has a custom qdisc (${qdisc}), which would have to be replaced`;
 };
 
 /** Returns the reason for the first need that the host does not meet, or null if it meets all. */

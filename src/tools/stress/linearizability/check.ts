@@ -4,10 +4,10 @@
  *
  * In this folder, recorder.ts records a history (history.ts), model.ts defines the correct answers, and search.ts looks
  * for an order. This file runs the search and explains a failure. Each key is searched separately, because a history is
- * linearizable exactly when the history of every key is (Herlihy and Wing).
+ * linearizable if and only if the history of every single key is linearizable (Herlihy and Wing).
  *
- * The search gives up after visiting a budget of states, called configurations. The verdict is then `undecided`, which
- * never counts as a pass. The budget is not a time limit, so a history gets the same verdict on every machine.
+ * The search gives up after visiting a fixed number of states, called configurations. The verdict is then `undecided`,
+ * which never counts as a pass. This budget is not a time limit, so a history gets the same verdict on every computer.
  */
 import { type Action, type Operation, REFUSED, type Result } from './history.ts';
 import { perform } from './model.ts';
@@ -71,7 +71,7 @@ function describe(operation: Operation): string {
   return `${span.padEnd(16)} ${operation.client.padEnd(8)} ${describeAction(operation.action)} → ${answer}`;
 }
 
-/** Returns the history as it was at `position`. Calls that were answered later have an unknown outcome. */
+/** Returns the history as it was at the time `position`. Calls that were answered later have an unknown outcome. */
 function until(operations: readonly Operation[], position: number): Operation[] {
   return operations
     .filter((operation) => operation.startedAt <= position)

@@ -1,6 +1,6 @@
 /**
  * The reference model for the linearizability checker: what each action does to one key, without any concurrency. It
- * follows the documentation of the commands and shares no code with the real store, so that they do not share bugs.
+ * follows the documentation of the commands and shares no code with the real store, so the two cannot share a bug.
  */
 import { type Action, REFUSED, type Result } from './history.ts';
 

@@ -8,17 +8,18 @@
  *
  * With n unknown operations, a naive search would visit 2^n configurations. But an unused unknown operation remains
  * available later, so using fewer is never worse. That allows three shortcuts:
- *   - A configuration is skipped if an earlier one had the same placed operations and the same value, and had used only
- *     a subset of its unknown operations.
+ *   - A configuration is skipped if the search has already visited one with the same answered operations and the same
+ *     value, but with a subset of the unknown operations.
  *   - Among unknown operations with the same action, only the earliest unused one is tried.
- *   - An unknown operation is not used if it changes nothing, or if the next operation overwrites the value unseen.
+ *   - An unknown operation is not used if it changes nothing, or if the next operation overwrites the value without
+ *     reading it.
  *
  * The verdicts `valid` and `invalid` are certain. A search that exhausts its budget returns `undecided`.
  */
 import type { Operation, Result } from './history.ts';
 import { perform, type Value } from './model.ts';
 
-/** An operation that was answered, so that it must be placed between its start and its end. */
+/** An operation that was answered. It must have taken effect between its start and its end. */
 interface Answered {
   readonly operation: Operation;
   readonly startedAt: number;
@@ -61,7 +62,7 @@ class Search {
   readonly placed: Uint8Array;
   /** Every answered operation before this position is placed. */
   lowest = 0;
-  /** Maps the placed operations and the value to each set of unknown operations with which they were visited. */
+  /** The visited configurations. The key encodes `placed` and the value. Each item is the `usedUnknown` of a visit. */
   readonly visited = new Map<string, bigint[]>();
   configurations = 0;
 
@@ -71,7 +72,8 @@ class Search {
       return ending.kind === 'answered' ? [{ operation, startedAt, endedAt: ending.at, result: ending.result }] : [];
     });
     this.answered = this.answered.toSorted((left, right) => left.startedAt - right.startedAt);
-    // An unknown `get` has neither an answer nor an effect, so it is dropped. `not-executed` calls must never be used.
+    // An unknown `get` has neither an answer nor an effect, so it is dropped. A `not-executed` operation certainly had
+    // no effect, so it is in neither list.
     this.unknown = operations
       .filter((operation) => operation.ending.kind === 'unknown' && operation.action.kind !== 'get')
       .toSorted((left, right) => left.startedAt - right.startedAt);

@@ -39,8 +39,8 @@ export class GroupChecker {
   beginReceive(): (jobs: readonly Delivery[]) => void {
     const began = ++this.#now;
     return (jobs) => {
-      // First deliveries must be in index order, but only within one batch. A job whose delivery never reached a
-      // handler has its first delivery again later.
+      // First deliveries must be in index order, but only within one call's jobs. Across calls they need not be: if a
+      // delivery never reached a handler, it is not counted, and the job later gets a first delivery again.
       let newest = 0;
       for (const { index, deliveries } of jobs) {
         this.#deliver(index, deliveries, began);
@@ -73,7 +73,10 @@ export class GroupChecker {
     this.#end('a dead letter', { index, deliveries });
   }
 
-  /** Forgets the jobs up to `index`, stopping at the first that has not ended. Forgotten jobs get few checks. */
+  /**
+   * Forgets the jobs up to `index`, stopping at the first job that has not ended. Later events of a forgotten job are
+   * not checked against its earlier events.
+   */
   forget(index: number): void {
     while (this.#forgotten < index && hasEnded(this.#jobs.get(this.#forgotten + 1)))
       this.#jobs.delete(++this.#forgotten);

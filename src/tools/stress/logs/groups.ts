@@ -121,7 +121,7 @@ class GroupsWorkload implements Workload {
     this.#checker.finish(counts.appended);
   }
 
-  /** Checks that the group's progress and all dead letters are still there. By now, most letters are in data blobs. */
+  /** Checks that the group's progress and all dead letters have survived. Most dead letters are now in data blobs. */
   async readAgain({ workers, tls }: Servers): Promise<void> {
     await using client = await Client.connect({ workers, tls });
     const logs = new NamedLogs(client);
@@ -163,7 +163,7 @@ class GroupsWorkload implements Workload {
     await Promise.all([this.#clients.stop(), ...this.#connections.map((client) => client.close())]);
   }
 
-  /** Appends one batch of jobs. The append names its index, so a retry after a lost answer cannot duplicate jobs. */
+  /** Appends one batch of jobs at an explicit index, so that a retry after a lost answer cannot duplicate jobs. */
   async #produce(random: Random): Promise<'done' | undefined> {
     await pause(random.integer(0, REST_MILLIS));
     this.#hasProducerEnded = !this.#isProducing;
@@ -219,8 +219,8 @@ class GroupsWorkload implements Workload {
     if (message.deliveries > 1) this.#counts.again += 1;
     if (random.chance(0.005)) await pause(random.integer(GROUP.ackMillis, 2 * GROUP.ackMillis));
     if (message.index % FAILING === 0 || random.chance(0.1)) throw FAILURE;
-    // `work` does not report whether its acknowledgement was accepted. So acknowledge half of the jobs explicitly,
-    // which lets the checker be stricter.
+    // `work` acknowledges a job when this handler returns, but does not report whether that succeeded. So acknowledge
+    // half of the jobs explicitly. The checker then knows their outcome, and can be stricter.
     if (random.chance(0.5)) await this.#acknowledge(message);
     this.#checker.mayBeAcknowledged(message.index);
   }

@@ -84,13 +84,14 @@ export class StreamChecker {
 
   /**
    * Returns whether a read from this bookmark is known to begin at the bookmark's position. That is false for `START`
-   * after a trim: its offset means the oldest remaining message, and the server does not say how many were trimmed.
+   * after a trim. The offset of `START` means "the oldest remaining message", and the server does not say how many
+   * messages were trimmed.
    */
   canPlace({ position, offset }: Bookmark): boolean {
     return position !== START.position || offset !== START.offset || this.#mayBeTrimmed === 0;
   }
 
-  /** Checks the server's answer that `position` has been trimmed. */
+  /** Call this when the server answers that `position` was trimmed. Throws WrongAnswer if no trim allowed that. */
   gone(position: number): void {
     if (position >= this.#mayBeTrimmed) this.#fail(`lost: position ${position} is gone, and nobody has trimmed it`);
   }

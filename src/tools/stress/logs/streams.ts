@@ -17,8 +17,9 @@ import type { Message } from './messages.ts';
 import { type Bookmark, START, StreamChecker } from './stream-checker.ts';
 
 /**
- * `keeps` is the number of messages that a trim leaves, and `restMillis` the producers' mean pause. The quiet stream's
- * messages share data blobs with the other streams but live much longer, so those data blobs need compaction.
+ * `keeps` is the number of messages that a trim leaves, and `restMillis` is the producers' mean pause. The quiet
+ * stream's messages share data blobs with those of the other streams, but are trimmed much later. This makes those data
+ * blobs need compaction, so that compaction is tested too.
  */
 const STREAMS = [
   { name: 'stress-short', keeps: 300, restMillis: 30 },
@@ -61,7 +62,8 @@ const LOST_ANSWERS = 0.02;
 /**
  * Returns a `fetch` that acts like a load balancer over the addresses in `workers`: if a worker does not answer, the
  * request is repeated at a random worker. The official producer needs this, because it gives up after one failure. Some
- * answered requests are repeated too, to test idempotence. `onRepeat` receives the reason and the attempt's start time.
+ * answered requests are repeated too, to test idempotence. Before each repeat, `onRepeat` is called with the reason and
+ * the start time of the previous attempt.
  */
 function balancedFetch(
   workers: readonly string[],
@@ -215,8 +217,8 @@ class StreamsWorkload implements Workload {
     this.#producers += 1;
     clients.repeat(async () => {
       const startMillis = performance.now();
-      // After a restart, the first message is sent alone. The protocol requires status 400 for a request that overtakes
-      // the first request of a producer's new epoch.
+      // After a restart, the first message is sent alone. In a burst, a later request could overtake the first request
+      // of the producer's new epoch, and the protocol requires the server to refuse such a request with status 400.
       for (let left = hasRestarted ? 1 : random.integer(1, MAX_BURST); left > 0; left--)
         producer.append(JSON.stringify(checker.next(number)));
       await producer.flush();
@@ -248,7 +250,7 @@ class StreamsWorkload implements Workload {
     const end = state.checker.beginRead();
     let at = from;
     let ending: Ending = 'done';
-    // Without a live mode, the client ends after one answer, which need not reach the tail.
+    // Without a live mode, the official client stops after one response, which may not reach the end of the stream.
     for (let isUpToDate = false; !isUpToDate && ending === 'done' && !this.#clients.signal.aborted; )
       ending = await this.#read(state, { worker, from: at, live: false }, (next, hasAll) => {
         this.#counts.caughtUp += next.position - at.position;
@@ -278,7 +280,8 @@ class StreamsWorkload implements Workload {
       const response = await stream<Message>({ ...options, signal: ending.signal });
       let { position } = from;
       return await new Promise<Ending>((resolve, reject) => {
-        // A read that is not live ends in the subscriber below, which the client may call after closing the response.
+        // A read that is not live is resolved in the subscriber below, not here. The official client may close the
+        // response before it calls that subscriber.
         response.closed.then(() => live !== false && resolve('done'), reject);
         ending.signal.addEventListener('abort', () => resolve('done'));
         response.subscribeJson(({ items, offset, upToDate }) => {
@@ -303,8 +306,9 @@ class StreamsWorkload implements Workload {
   }
 
   /**
-   * Periodically notes the last index of the stream's log, with lower and upper bounds for the position there. Trims
-   * up to a noted index once all live readers are `keeps` messages beyond it.
+   * Trims the stream periodically. A trim takes a log index, but readers have positions, which count messages. So each
+   * round notes the log's last index, with a lower and an upper bound for the position at that index. The log is
+   * trimmed up to a noted index once all live readers are `keeps` messages beyond that upper bound.
    */
   #keepTrimming(state: StreamState): void {
     const { checker, keeps, readers } = state;
@@ -332,7 +336,10 @@ class StreamsWorkload implements Workload {
   }
 }
 
-/** How a read ended. `gone`: its offset was trimmed. `failed`: it met an error that a fault can cause. */
+/**
+ * How a read ended. `gone` means that its offset was trimmed. `failed` means that it met an error that an injected
+ * fault can explain.
+ */
 type Ending = 'done' | 'gone' | 'failed';
 
 const urlOf = (worker: string, { checker }: StreamState): string => `http://${worker}/v1/stream/${checker.name}`;

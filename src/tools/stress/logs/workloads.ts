@@ -19,7 +19,7 @@ async function loadStreams(): Promise<OpenWorkload> {
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).code !== 'ERR_MODULE_NOT_FOUND') throw cause;
     const remedy = `run \`npm install ${STOCK_CLIENT}\` where scriptorium is installed`;
-    throw new ScriptoriumError('BAD_OPTION', `--workloads streams needs the protocol's own client: ${remedy}`, {
+    throw new ScriptoriumError('BAD_OPTION', `--workloads streams needs the Durable Streams client; ${remedy}`, {
       cause,
     });
   }
@@ -65,7 +65,10 @@ async function watchFlushing({ target }: WorkloadContext): Promise<Workload> {
   };
 }
 
-/** Returns the named workloads and `watchFlushing`. Rejects with BAD_OPTION if a needed package is not installed. */
+/**
+ * Returns the workloads in `names`, followed by `watchFlushing`. Rejects with BAD_OPTION if a workload needs a package
+ * that is not installed.
+ */
 export async function loadLogWorkloads(names: readonly (typeof LOG_WORKLOADS)[number][]): Promise<OpenWorkload[]> {
   const named = await Promise.all(
     names.map((name) => (name === 'streams' ? loadStreams() : { groups: openGroups, typed: openTyped }[name])),

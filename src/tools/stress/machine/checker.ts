@@ -12,7 +12,7 @@ import { WrongAnswer } from '../answers.ts';
  */
 export type Answered = Outcome & { index: number; command: string; answer: string | null; digest?: string | undefined };
 
-/** The number of replayed entries to remember. Far fewer are applied while a call waits for its answer. */
+/** The number of replayed entries to remember. The replay gets far less than this ahead of a call's answer. */
 const KEPT_ENTRIES = 20_000;
 
 export class ReplayChecker {
@@ -31,7 +31,10 @@ export class ReplayChecker {
   /** How many more times each command may be applied, by the command's hash. */
   readonly #allowed = new Map<string, number>();
 
-  /** Changes how often a command may be applied: by 1 before a call, by -1 if it was not executed or was replayed. */
+  /**
+   * Adds `times` to the number of times that `command` may still be applied. Pass 1 before a call. Pass -1 when a call
+   * is known not to have been executed, or when the replay applies the command.
+   */
   allow(command: string, times: number): void {
     const left = (this.#allowed.get(command) ?? 0) + times;
     if (left < 0) throw new WrongAnswer(`by entry ${this.index}, a command was applied more often than it was called`);

@@ -22,15 +22,15 @@ import { ReplayChecker } from './checker.ts';
 
 const CALLERS = 6;
 const REST_MILLIS = 30;
-/** Callers pause longer by this time for each call that awaits the replay, so that a slow replay can keep up. */
+/** Each call that is not yet replayed lengthens the callers' longest pause by this, so that the replay can keep up. */
 const LAG_MILLIS = 4;
 const POLL_MILLIS = 500;
 /** The number of replies that must be compared with the replay between two faults. */
 const REPLIES_BETWEEN = 50;
 
 /**
- * Returns the recent hashes of the workers' states, without the 8-digit checksum and the space that precede each in a
- * status. Rejects with WrongAnswer if a worker reports that its state has diverged.
+ * Returns the recent digests (hashes) of the workers' states. In a status, each digest is prefixed with an 8-digit
+ * checksum and a space; this prefix is removed. Rejects with WrongAnswer if a worker reports that it has diverged.
  */
 async function digestsOf({ workers, access }: Servers) {
   const statuses = await Promise.all(workers.map((address) => workerStatus(address, access)));
@@ -107,7 +107,10 @@ export async function openMachine(machine: UserMachine, context: WorkloadContext
     }
   }
 
-  /** Digests that workers have reported. A status lists each for only a few seconds, and the replay may be slower. */
+  /**
+   * The digests that workers have reported. They are saved here because a status lists a digest for only a few seconds,
+   * and the replay may need longer to reach its index.
+   */
   const reported = new Map<string, { index: number; digest: string }>();
 
   async function compareStates(): Promise<void> {
@@ -137,13 +140,15 @@ export async function openMachine(machine: UserMachine, context: WorkloadContext
     },
     closePhase: async () => clients.check(),
     async finish() {
-      // Keep calling during this wait. A differing digest counts as wrong only once a later command has been replayed.
+      // Let the callers continue during this wait. `compareStates` reports a wrong digest only once the replay has
+      // reached the digest's index, which may take a later command.
       const index = checker.entries[0]?.digest === undefined ? 0 : acknowledgedIndex;
       await clients.until("a digest of the workers' state", () => comparedIndex >= index);
       isCalling = false;
       await clients.until('all calls to be replayed', () => calling === 0 && checker.index >= acknowledgedIndex);
       await checkInvariants();
-      if (counts.returned === 0) throw new Error('the state machine refused every call; give inputs with --calls');
+      if (counts.returned === 0)
+        throw new Error('the state machine refused every call; supply valid inputs with --calls');
     },
     async readAgain(servers) {
       const isLast = ({ digest }: { digest: string }): boolean =>

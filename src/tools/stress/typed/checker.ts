@@ -3,14 +3,14 @@
  * timer, and writes each as an event to a named log. The checker compares these events with what clients observe:
  * - A call takes effect at most once, even if it is repeated, and its answer is the number of its event.
  * - Each timer that is not cancelled or replaced fires exactly once, not early, and in the order of the due times.
- * - A watcher, a client that subscribes to the count of events, never sees the count fall and ends on the final count.
+ * - A watcher is a client that subscribes to the count of events. Its count never falls, and ends at the final count.
  *
  * A violation throws WrongAnswer.
  */
 import { WrongAnswer } from '../answers.ts';
 import type { LoggedEvent } from './events.ts';
 
-/** The answer to a call: the sequence number of its event, or `refused`, in which case there must be no event. */
+/** The answer to a call: the sequence number of its event, or `refused`. A refused call must have no event. */
 export type Answer = number | 'refused';
 
 interface Timer {
@@ -27,7 +27,7 @@ export class TypedChecker {
   /** The sequence number of each call's event, by idempotency key. The answer may arrive before or after the event. */
   readonly #logged = new Map<string, number>();
   readonly #answers = new Map<string, Answer>();
-  /** The latest count that each watcher has received, or null before its first. */
+  /** The latest count that each watcher has received, or null if it has received none. */
   readonly #watched: (number | null)[];
 
   constructor(watchers: number) {

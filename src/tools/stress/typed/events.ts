@@ -1,4 +1,4 @@
-/** What the typed state machine of a stress run writes to its named log. */
+/** The events that the typed state machine of a stress run writes to its named log. */
 
 export const EVENTS = 'stress-events';
 

@@ -7,11 +7,14 @@ import type * as Library from '../../../machine.ts';
 import { EVENTS, type Happening, type LoggedEvent } from './events.ts';
 
 interface State {
-  /** The count of events. Each version keeps it under another key, so a skipped or repeated migration loses it. */
+  /**
+   * The number of events, under a key that names the version: `{ v3: 17 }`. Each migration renames the key, so the
+   * count is lost if a migration is skipped or repeated.
+   */
   readonly counts: Record<string, number>;
 }
 
-/** Returns a Standard Schema that accepts any input. No validation is needed, because only the workload calls. */
+/** Returns a Standard Schema that accepts any input. That is enough, because the workload is the only client. */
 const trusted = <Input>() => ({
   '~standard': {
     version: 1 as const,
@@ -25,8 +28,9 @@ const events = { [EVENTS]: trusted<LoggedEvent>() };
 const nameIn = (version: number): string => `v${version}`;
 
 /**
- * Defines the given version of the state machine. The generated module (../releases.ts) imports `scriptorium/machine`
- * as a user's module would, and passes it in, because this file inside the package cannot import it by that name.
+ * Defines the given version of the state machine. The first argument is the module `scriptorium/machine`. The module
+ * that ../releases.ts generates imports it by that name, as a user's module would, which this file cannot do from
+ * inside the package.
  */
 export function stressMachine({ defineMachine, Refusal }: typeof Library, version: number) {
   const count = ({ counts }: State): number => counts[nameIn(version)] ?? Number.NaN;

@@ -25,11 +25,11 @@ const CALLERS = 8;
 /** The deadline of a call. It is short, so that faults leave some calls without an answer. */
 const DEADLINE_MILLIS = 1_500;
 const REST_MILLIS = 40;
-/** The upper bounds from which a timer's delay is drawn. The largest is longer than most faults. */
+/** A timer's delay is drawn from 0 up to one of these bounds. The largest bound is longer than most faults last. */
 const DELAYS_MILLIS = [0, 50, 1_000, 10_000];
 /** The number of timers that must fire between two faults. */
 const FIRED_BETWEEN = 30;
-/** A caller picks a timer to cancel or replace, or a call to repeat, among this many recent ones. */
+/** A caller picks a timer to cancel or replace from the last RECENT_TIMERS, and a call to repeat from RECENT_CALLS. */
 const RECENT_TIMERS = 50;
 const RECENT_CALLS = 2_000;
 

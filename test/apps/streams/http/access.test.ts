@@ -165,7 +165,7 @@ test('the `token` command', async (t) => {
     assert.equal(await read(), 200);
   });
   await t.test('`add` refuses an empty prefix', async () => {
-    assert.match((await token('add', '--name', 'b', '--write', '')).stderr, /beginning of names/);
+    assert.match((await token('add', '--name', 'b', '--write', '')).stderr, /prefix of log names/);
   });
   await t.test('`list` shows the names and rights of tokens', async () => {
     assert.deepEqual(JSON.parse((await token('list', '--json')).stdout), [{ name: 'a', read: [''], write: ['x/'] }]);

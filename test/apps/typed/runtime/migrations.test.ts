@@ -122,7 +122,7 @@ test('an edit of a migration that has already run is refused, because it would h
     (factor: number, more = {}) =>
     (old: Loose) => ({ cents: factor * Number(old.euros), ...more });
   const wrong = deploy(new Running(machine({ euros: 5 })), { cents: 0 }, times(10));
-  await assert.rejects(probed(wrong, { cents: 0 }, times(100)), /another state\.cents.*scriptorium rollback 1/);
+  await assert.rejects(probed(wrong, { cents: 0 }, times(100)), /a different state\.cents.*scriptorium rollback 1/);
   await probed(wrong, { cents: 0, fees: 1 }, times(10, { fees: 1 }));
   await probed(
     deploy(wrong, { cents: 0, fees: 1 }, times(10, { fees: 1 })),

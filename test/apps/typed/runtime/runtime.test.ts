@@ -86,7 +86,7 @@ test('defineMachine refuses a faulty definition with an error that names the mis
     [{ version: 1.5 }, /`version` must be an integer/],
     [{ state: {} }, /`state` must be a function/],
     [{ querys: {} }, /no field `querys`/],
-    [{ migrations: { 2: state } }, /migrations\.2: a key is the version/],
+    [{ migrations: { 2: state } }, /migrations\.2: the key must be the version/],
     [{ idempotency: { maxKeys: 0 } }, /idempotency\.maxKeys/],
     [{ commands: {} }, /`commands` must be a function/],
     [one(() => () => {}), /commands\.a must be made by the builder/],

@@ -138,7 +138,7 @@ test('the command line', async (context) => {
   await context.test('`status` does not offer to go back to a version that knows no settings', async () => {
     const { stdout } = await scriptorium('status', ...place);
     assert.match(stdout, /^the state machine has settings, so workers of protocol 18 cannot run it$/m);
-    assert.doesNotMatch(stdout, /going back .* is possible/);
+    assert.doesNotMatch(stdout, /a downgrade to protocol .* is possible/);
   });
 
   await context.test('a restart with the settings from before does not undo the code upgrade', async () => {

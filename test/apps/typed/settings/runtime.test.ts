@@ -81,7 +81,10 @@ test('a schema cannot take a default from the clock', () => {
 
 test('values in place of a schema are refused by defineMachine', () => {
   // @ts-expect-error: this is no schema
-  assert.throws(() => defineMachine({ ...plain, settings: { priceCents: 5 } }), /give the values to startNode/);
+  assert.throws(
+    () => defineMachine({ ...plain, settings: { priceCents: 5 } }),
+    /pass the values themselves to `startNode`/,
+  );
 });
 
 const counted = defineMachine({ name: 'stock', state: () => ({ count: 3 }), commands: () => ({}) });
@@ -118,7 +121,10 @@ test('changing a setting that a migration has read leaves the state unchanged', 
 
 test('an edited migration is still refused when the settings change with it', () => {
   const old = migrated();
-  assert.throws(() => compareSummaries(old, run(valued(1), { priceCents: 7 }, old)), /now gives another state\.cents/);
+  assert.throws(
+    () => compareSummaries(old, run(valued(1), { priceCents: 7 }, old)),
+    /now gives a different state\.cents/,
+  );
 });
 
 // This definition is a test for the compiler only.

@@ -150,7 +150,11 @@ test('data moves between a plain Redis server and a cluster', NEEDS_REDIS, (cont
 
     await context.test('an address that is not a URL is refused with an example of the right form', async () => {
       assertEnded(await importOf(source.address), 2, /cannot read the RDB file.*like redis:\/\/host/);
-      assertEnded(await scriptorium('redis', 'import', from, '--destination', redis), 2, /not like redis:\/\/host/);
+      assertEnded(
+        await scriptorium('redis', 'import', from, '--destination', redis),
+        2,
+        /must look like redis:\/\/host/,
+      );
     });
 
     await context.test('a file is imported completely, and only into an empty cluster', async () => {
@@ -185,7 +189,7 @@ test('data moves between a plain Redis server and a cluster', NEEDS_REDIS, (cont
 
     await context.test('Ctrl-C or a broken link leaves the cluster empty and the source writable', async () => {
       const stopped = await following(from, into);
-      assertEnded(await importOf(from), 3, /an import that still runs/);
+      assertEnded(await importOf(from), 3, /an import that is still running/);
       stopped.child.kill('SIGINT');
       assertEnded(await stopped.ended, 1, /ABORTED.*empty again/);
       const cutOff = await following(from, into);

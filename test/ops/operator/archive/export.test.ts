@@ -72,7 +72,7 @@ test('an export', async (context) => {
         await rename(from, to);
       },
     });
-    await assert.rejects(exportSnapshot(contacts, temporaryDirectory()), { code: 'CORRUPT', message: /give back/ });
+    await assert.rejects(exportSnapshot(contacts, temporaryDirectory()), { code: 'CORRUPT', message: /read back/ });
   });
 });
 

@@ -248,7 +248,7 @@ class Journal implements Omit<NativeJournal, 'apply' | 'readThrough' | 'reclaim'
       else if (parts.length > 0) break;
       else throw nativeError('CORRUPT', `index ${from} of sublog ${sublog} is damaged here`);
     }
-    if (parts.length === 0) throw nativeError('BEYOND_TAIL', `index ${from} is not there yet, or not yet durable`);
+    if (parts.length === 0) throw nativeError('BEYOND_TAIL', `index ${from} is not yet written, or not yet durable`);
     return Buffer.concat(parts);
   }
 

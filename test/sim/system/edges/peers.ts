@@ -32,7 +32,8 @@ export function peerQueryOf(owner: Process): object {
   const { network, random } = owner.world;
   const answerOf = (peer: Peer): Answer => {
     const asked = network.scribeAt(peer.address);
-    if (asked === null || asked.isCutOff || owner.isCutOff) return { ...peer, kind: 'silent', why: 'not in time' };
+    if (asked === null || asked.isCutOff || owner.isCutOff)
+      return { ...peer, kind: 'silent', why: 'it did not answer in time' };
     const { clusterId, id } = names.get(asked)!;
     return clusterId === NO_CLUSTER ? answers.get(asked)!() : { ...peer, scribeId: id, kind: 'formatted', clusterId };
   };

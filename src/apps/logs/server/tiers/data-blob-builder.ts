@@ -4,10 +4,12 @@
  *
  * 1. It proposes the trims, which drop old records.
  * 2. It prepares the content: flushes bring records from memory, and compactions copy them from other data blobs.
- * 3. It opens a data blob, stores it on the scribes, and commits it with one move for each run of records in it.
+ * 3. It opens a data blob, stores it on the scribes, and proposes a commit operation. That operation lists one "move"
+ *    for each run of consecutive records that the data blob holds.
  *
  * If possible, the scribes get a `DataBlobPlan` instead of the bytes, and assemble the data blob from their own disks.
- * Any step may fail or be outdated without harm: records move only when the state machine accepts the commit.
+ * It is harmless if a step fails or its work has become stale, because the named logs point to the new data blob only
+ * once the state machine has accepted the commit operation.
  */
 import { isScriptoriumError } from '../../../../base/errors.ts';
 import { assert } from '../../../../core/assert.ts';
@@ -29,17 +31,20 @@ import { loadExtents } from './load-extents.ts';
 
 export type DataBlobBuilderHost = Pick<LogHost, 'sender' | 'dataBlobs' | 'flushing'>;
 
-/** The builder is full when its commit operation has this size. One more `Plan`, with the longest names, still fits. */
+/**
+ * The builder is full when its commit operation has this size. That leaves room in the log entry for the moves of one
+ * more `Plan` (one answer of the state machine), even if all its logs have names of the maximum length.
+ */
 const ENOUGH_ENTRY_BYTES = MAX_ENTRY_BYTES - (MAX_PLANNED + 2) * (MOVE_BYTES + 200);
 /** The builder is full with this many extents. This bounds the memory and time that tiny extents take. */
 const ENOUGH_EXTENTS = 20_000;
 /**
- * Limit for the content of a `DataBlobPlan`. The plan travels through the replicated log, so bytes inside it are
- * written twice. Half of the maximum also leaves room for one more answer of the state machine.
+ * Limit for the size of a `DataBlobPlan`. It is low because the plan is a log entry, so the scribes write any records
+ * inside the plan twice: to the log and to the data blob. The other half of the maximum leaves room for one more `add`.
  */
 const ENOUGH_CONTENT_BYTES = MAX_PLAN_BYTES / 2;
 
-/** Too few scribes could assemble a data blob from their own disks. Sending them the bytes may still succeed. */
+/** Thrown if too few scribes could assemble a data blob from their own disks. Sending them the bytes may still work. */
 export class NotAssembled extends Error {}
 
 /** Proposes an operation, and resolves with the value of its answer. The value is 0 if the operation was stale. */
@@ -112,9 +117,9 @@ export class DataBlobBuilder {
   }
 
   /**
-   * Carries out the collected work. If an extent cannot be read, does the rest first, and then throws. Trims come
-   * first, because they free space and need none. `readsArchive` says that scribes may lack some of the data blobs to
-   * be read.
+   * Carries out the collected work. If an extent cannot be read, completes all other work, and then throws. Trims come
+   * first, because they free disk space and need none. `readsArchive` is true if some of the data blobs to be read are
+   * cold. The scribes may have deleted those, so they cannot be asked to assemble the new data blob.
    */
   async carryOut(readsArchive: boolean): Promise<void> {
     const trimError = await this.#trim();
@@ -125,7 +130,8 @@ export class DataBlobBuilder {
   }
 
   /**
-   * Proposes a `cut` for each trim, after reading its extent if necessary. Resolves with the first read error, if any.
+   * Proposes a `cut`, the operation that drops old records, for each trim. If a trim ends inside an extent, reads that
+   * extent first. Resolves with the first read error, if any.
    */
   async #trim(): Promise<unknown> {
     const cuts = new Map(this.#trims.map((trim) => [trim, cutOf(trim)]));
@@ -149,13 +155,14 @@ export class DataBlobBuilder {
   }
 
   /**
-   * Reads the extents of each compaction, and turns it into a flush of those bytes. Resolves with the first read error.
+   * Reads the extents of each compaction, and turns the compaction into a flush of those bytes. Resolves with the first
+   * read error, if any.
    */
   async #loadCompactions(): Promise<unknown> {
     const loaded = new Map<Extent, Uint8Array>();
     const wanted = this.#compactions.flatMap(({ extents }) => extents);
     const error = await loadExtents(this.#host.dataBlobs, wanted, (extent, records) => {
-      // Copy small results. A view would keep alive the whole buffer that was read, which is mostly dropped records.
+      // Copy `records` if it is a small part of the buffer that was read. A view would keep that whole buffer alive.
       loaded.set(extent, records.buffer.byteLength > 2 * records.length ? Buffer.from(records) : records);
     });
     for (const compaction of this.#compactions) {
@@ -171,7 +178,8 @@ export class DataBlobBuilder {
     const moves = this.#flushes.map(({ move }) => move);
     if (moves.length === 0) return;
     let dataBlob = 0;
-    // A log entry can open only one data blob. If another builder's operation in the same entry got it, try again.
+    // One log entry can carry many operations, but can open only one data blob. The answer is 0 if another builder's
+    // operation in the same entry has opened that data blob. In that case, try again.
     while (dataBlob === 0) dataBlob = await send(this.#host, { kind: TIER_OPERATION.openDataBlob });
     await this.#store(dataBlob);
     await send(this.#host, { kind: TIER_OPERATION.commitDataBlob, dataBlob, moves });
@@ -185,8 +193,8 @@ export class DataBlobBuilder {
         this.#flushes.map(({ content }) => content),
       );
     await dataBlobs.assemble(dataBlob, this.#flushes.map(planOf)).catch((cause: unknown) => {
-      // Fall back whatever the error's code is. It comes from one scribe, and the others may merely lack the source
-      // bytes.
+      // NotAssembled makes the flusher send the bytes instead. That is worth trying for any error code, because the
+      // error comes from one scribe only, and the other scribes may merely be missing the source bytes.
       throw !isScriptoriumError(cause) ? cause : new NotAssembled(cause.message, { cause });
     });
   }
@@ -200,9 +208,9 @@ function moveOf({ log, id, extents }: Compaction, bytes: number): Move {
 const HEADER = Buffer.alloc(RECORD_HEADER_BYTES);
 
 /**
- * Adds a copy of an extent to `plan`. The first record may be stored with the time 0, meaning "the time of my extent",
- * which would be wrong in a merged extent. So the plan writes that time explicitly. If the extent has only one record,
- * its length is known too, and the plan has the whole header.
+ * Adds instructions to `plan` that copy an extent. The extent's first record may be stored with the time 0, which means
+ * "the extent's `oldestMillis`". That would be wrong in a merged extent, so the plan supplies the real time. If the
+ * extent has only one record, that record's length is known too, and the plan supplies its whole header.
  */
 function planCopy(plan: DataBlobPlan, { dataBlob, offset, count, bytes, oldestMillis }: Extent): void {
   HEADER.writeUInt32LE(bytes - RECORD_HEADER_BYTES);
@@ -227,7 +235,7 @@ function cutOf({ log, id, retention, firstIndex }: Trim): Cut {
 }
 
 /**
- * Returns the `cut` for a trim, exact to the record, by scanning the `records` of the extent in which the trim ends.
+ * Returns the `cut` for a trim that ends inside an extent. Scans the extent's `records` for the first record to keep.
  */
 function exactCutOf(trim: Trim, { dataBlob, offset, firstIndex }: Extent, records: Uint8Array): Cut {
   let index = firstIndex;

@@ -5,7 +5,7 @@
 import { MAX_DATA_BLOB_BYTES } from '../../../../wire/data-blob.ts';
 
 export interface FlushThresholds {
-  /** Tails are flushed when they have this many bytes together. The other sizes in this file are derived from it. */
+  /** Tails are flushed when their total size reaches this many bytes. The other sizes in this file derive from it. */
   readonly flushBytes: number;
   /** Tails are flushed after this many milliseconds, however small they are. */
   readonly flushMillis: number;
@@ -25,13 +25,14 @@ export function flushThresholdsOf(given: Partial<FlushThresholds> | undefined): 
   };
 }
 
-/** The size that an extent should have. */
+/** The target size of an extent, in bytes. */
 export const extentBytesOf = ({ flushBytes }: FlushThresholds): number => Math.ceil(flushBytes / 8);
-/** The size of all tails at which the leader holds appends back. */
+/** The total size of all tails at which the leader begins to delay appends. */
 export const maxTailBytesOf = ({ flushBytes }: FlushThresholds): number => 2 * flushBytes;
 /** The flusher's pause after a failure, and its shortest pause between two compaction passes over all logs. */
 export const tickMillisOf = ({ flushMillis }: FlushThresholds): number => Math.ceil(flushMillis / 10);
 /**
- * The size of a data blob of out-of-line values. It can be larger than a flush, because it takes no memory as it fills.
+ * The target size of a data blob of out-of-line values. It can be larger than `flushBytes`, because such values, unlike
+ * tails, do not wait in the workers' memory.
  */
 export const outOfLineDataBlobBytesOf = ({ flushBytes }: FlushThresholds): number => 4 * flushBytes;

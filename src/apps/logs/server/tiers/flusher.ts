@@ -1,13 +1,15 @@
 /**
- * The flusher keeps the named logs within the workers' memory and the scribes' disks. It runs only on the leader, and
- * does two jobs concurrently, each one data blob at a time:
+ * The flusher keeps the named logs from outgrowing the workers' memory and the scribes' disks. It runs only on the
+ * leader. It does two jobs concurrently, and each job writes one data blob at a time:
  *
  * - Flushing moves the tails (each log's newest records, which are in memory) into data blobs on the scribes.
  * - Compaction merges small extents, empties data blobs that are mostly unused, and enforces retention.
  *
- * Each job sweeps over all logs. It asks the state machine what to do (../../state/tiers/planner.ts), and has a
- * `DataBlobBuilder` carry that out. The flusher also sends the scribes the catalog, the state machine's list of needed
- * data blobs, so that they can delete the others. If either job falls behind, `admit` holds appends back.
+ * Each job sweeps over all logs. It asks the state machine for plans (../../state/tiers/planner.ts), and passes them
+ * to a `DataBlobBuilder`, which carries them out. If either job falls behind, `admit` makes appends wait.
+ *
+ * The flusher also sends the catalog to the scribes. The catalog lists the data blobs that the state machine still
+ * needs, so that the scribes can delete all other data blobs.
  *
  * The flusher sleeps while nothing is due. It has no durable state: a new leader starts from the catalog.
  */
@@ -25,7 +27,7 @@ import { extentBytesOf, type FlushThresholds, maxTailBytesOf, tickMillisOf } fro
 export type FlusherHost = DataBlobBuilderHost &
   Pick<LogHost, 'readApplied' | 'readHint' | 'isLeader' | 'loggedMillis' | 'coldTier' | 'logger' | 'resumeWrites'>;
 
-type Job = 'reading the catalog' | 'flushing' | 'compaction' | 'telling the scribes';
+type Job = 'reading the catalog' | 'flushing' | 'compaction' | 'sending the catalog';
 
 /** One pass over all logs. */
 interface Sweep {
@@ -43,16 +45,15 @@ interface Sweep {
 
 const NEVER = Number.POSITIVE_INFINITY;
 /**
- * Appends wait when compaction is this many extents behind. Otherwise busy clients could fill the memory with extents.
+ * Appends wait while more than this many extents await compaction. Otherwise fast writers could create extents faster
+ * than they are merged, and the list of extents would fill the workers' memory.
  */
 const MAX_OWED_EXTENTS = 2 ** 20;
-/**
- * Each compaction step reduces `#owedExtents` by at least this, so that appends need not wait for the end of a sweep.
- */
+/** The least amount by which a compaction step reduces `#owedExtents`, so that appends resume before the sweep ends. */
 const STEP_EXTENTS = 2048;
 /**
- * After a compaction sweep, pause this many times as long as its planning took, to leave the state machine time for
- * commands.
+ * The pause after a compaction sweep, as a multiple of the sweep's `planningMillis`. Planning occupies the state
+ * machine, and the pause leaves it time for commands.
  */
 const PAUSE_PER_PLANNING = 10;
 /** Longest sleep. Retention follows the cluster's clock, which may jump while the flusher sleeps. */
@@ -65,7 +66,7 @@ export class Flusher {
   readonly #errors = new Map<Job, string>();
   readonly #flushing = newSweep(true, []);
   #compacting: Sweep = { ...newSweep(false, []), next: null };
-  /** When the tails must be flushed, however small they are. This and the next time are on `systemClock`. */
+  /** When the tails must be flushed, even if they are small. `#flushAt` and `#compactAt` are times of `systemClock`. */
   #flushAt = NEVER;
   /** The earliest start of the next compaction sweep. */
   #compactAt = 0;
@@ -83,7 +84,8 @@ export class Flusher {
   /** An estimate of the new extents that compaction has not yet visited. */
   #owedExtents = 0;
   /**
-   * Number of data blobs whose bytes had to be sent, because too few scribes could assemble them from their own disks.
+   * Number of data blobs that this worker had to send in full, because too few scribes could assemble them from the
+   * bytes on their own disks.
    */
   sentDataBlobs = 0;
   /** An estimate of the size of all tails: the last measurement, plus the commands that were admitted since. */
@@ -114,18 +116,18 @@ export class Flusher {
   /** Applies backpressure. Returns null if a command of `bytes` may be proposed now, and otherwise why it must wait. */
   admit(bytes: number): string | null {
     if (this.#tailBytes >= this.#maxTailBytes) {
-      const why = this.error ?? 'they come faster than the scribes store them';
+      const why = this.error ?? 'they arrive faster than the scribes can store them';
       return `records of named logs wait to be flushed to a data blob (${why})`;
     }
     if (this.#compactionStep !== null && this.#owedExtents > MAX_OWED_EXTENTS && !this.#readsArchive)
-      return 'records of named logs wait to be merged (they come faster than the scribes sort them)';
+      return 'records of named logs wait to be compacted (they arrive faster than the scribes can merge them)';
     this.#tailBytes += bytes;
     return null;
   }
 
   /**
-   * Notes that an out-of-line value will add this many small extents for compaction to merge. The total is capped,
-   * because a command that is refused and retried is counted each time.
+   * Notes that an out-of-line value will create `extents` small extents, which compaction must merge. This raises
+   * `#owedExtents` only up to a cap, because a command that is refused and retried is counted again on every attempt.
    */
   expectSmall(extents: number): void {
     const owed = Math.min(this.#owedExtents + extents, MAX_OWED_EXTENTS + 4 * STEP_EXTENTS);
@@ -207,8 +209,9 @@ export class Flusher {
     const wasCompacting = this.#compactionStep !== null;
     let catalog = await this.#catalog();
     if (!this.#leads) return;
-    // If no compaction was running, any open data blob was left by a failed attempt of this or an earlier leader.
-    // Commit it as empty, so that the scribes can delete whatever they received of it.
+    // A data blob is opened in the catalog, then written, then committed. If no compaction step was running, no write
+    // is in progress, so any open data blob was left by a failed attempt of this or an earlier leader. Commit it as
+    // empty, so that the scribes can delete the parts that they have received.
     if (!wasCompacting)
       for (const dataBlob of catalog.writing)
         await send(this.#host, { kind: TIER_OPERATION.commitDataBlob, dataBlob, moves: [] });
@@ -240,8 +243,8 @@ export class Flusher {
     const sweep = this.#flushing;
     const isDone = await this.#attempt('flushing', () => this.#step(sweep));
     if (isDone) this.#errors.delete('flushing');
-    // Resume at the start of the log's tail. Tails must be flushed in order, and the last commit may have been
-    // rejected.
+    // If the step stopped inside a log, resume at the start of that log's tail. A tail must be flushed in order, and
+    // its earlier records are still in memory if the state machine rejected this step's data blob.
     sweep.next = sweep.next === null ? null : { log: sweep.next.log, index: 0 };
     if (sweep.next !== null) return;
     sweep.next = SWEEP_START;
@@ -279,7 +282,8 @@ export class Flusher {
   }
 
   /**
-   * Advances a sweep by at most one data blob. If the scribes cannot assemble it, repeats the step and sends the bytes.
+   * Advances a sweep by at most one data blob. The scribes first try to assemble the data blob from bytes on their own
+   * disks. If they cannot, the step is repeated, and this worker sends them the bytes.
    */
   async #step(sweep: Sweep): Promise<void> {
     const start = sweep.next;
@@ -290,7 +294,7 @@ export class Flusher {
       if (!(error instanceof NotAssembled && this.#leads)) throw error;
       this.#host.logger.info(
         { why: error.message },
-        'the scribes could not assemble a data blob, so they are sent its bytes',
+        'the scribes could not assemble a data blob from their own disks; sending it in full',
       );
       sweep.next = start;
       this.sentDataBlobs++;
@@ -338,11 +342,12 @@ export class Flusher {
     this.#measured(tailBytes, maxTailBytesOf(flushing));
     this.#flushAt = tailBytes === 0 ? NEVER : Math.min(this.#flushAt, systemClock.now() + flushing.flushMillis);
     if (tailBytes === 0) this.#errors.delete('flushing');
-    // Counting the data blobs is enough to detect a change, because none is added unless `through` or `open` changes.
+    // The number of live data blobs can stand in for their ids. While `through` and `open` stay the same, data blobs
+    // can only be removed, so any change alters that number.
     const fingerprint = `${through} ${live.filter((id) => !open.includes(id)).length} ${open}`;
     if (through === 0 || fingerprint === this.#sentCatalog) return catalog;
-    if (await this.#attempt('telling the scribes', () => dataBlobs.retain({ index, through, live, open }))) {
-      this.#errors.delete('telling the scribes');
+    if (await this.#attempt('sending the catalog', () => dataBlobs.retain({ index, through, live, open }))) {
+      this.#errors.delete('sending the catalog');
       this.#sentCatalog = fingerprint;
     }
     return catalog;
@@ -359,7 +364,7 @@ export class Flusher {
       const isStopping = isScriptoriumError(error) && error.code === 'CLOSED';
       const why = error instanceof Error ? error.message : String(error);
       if (!this.#errors.has(job) && !isStopping)
-        this.#host.logger.warn({ job, why }, 'a job for the named logs has failed, and is tried again');
+        this.#host.logger.warn({ job, why }, 'a background job for the named logs failed, and will be retried');
       this.#errors.set(job, why);
       return false;
     }
@@ -371,15 +376,17 @@ function newSweep(isFlush: boolean, victims: readonly number[]): Sweep {
 }
 
 /**
- * Data blobs are compacted when their size exceeds this multiple of their used bytes. Less waste is not worth copying.
+ * A data blob is worth compacting when its size exceeds this multiple of the bytes in it that are still needed.
  */
 const MAX_SPACE_FACTOR = 1.5;
 /**
- * The same limit for cold data blobs. It is higher, because archive space is cheap and the copy lands on the scribes.
+ * Replaces MAX_SPACE_FACTOR for cold data blobs. It is higher, because space in the archive is cheap, and compaction
+ * would move the remaining records back onto the scribes' disks.
  */
 const MAX_COLD_SPACE_FACTOR = 8;
 /**
- * Overhead of out-of-line values on disk. They stay in journal segments, which may take this multiple of their size.
+ * The disk space of a data blob with out-of-line values, as a multiple of its size. Such values stay in journal
+ * segments, which take more space than the values alone.
  */
 const SEGMENT_FACTOR = 1.2;
 const MIN_SMALL_DATA_BLOBS = 16;
@@ -392,8 +399,8 @@ const MAX_VICTIMS = 4096;
 export class Victims {
   readonly #smallBytes: number;
   /**
-   * The lowest number of small data blobs since they were last chosen. They are chosen again only when that number has
-   * doubled, so that compaction does not repeat forever if it cannot reduce their number.
+   * The lowest count of small data blobs since they were last chosen as victims. They are chosen again only when the
+   * count has doubled. Otherwise compaction would repeat forever whenever it cannot reduce the count.
    */
   #smallDataBlobs = 0;
 
@@ -418,8 +425,8 @@ export class Victims {
 }
 
 /**
- * Returns the data blobs whose size exceeds `factor` times their used bytes. Returns none if the total is within that
- * limit.
+ * Returns the data blobs whose size exceeds `factor` times the bytes in them that are still needed. Returns an empty
+ * list if all of `dataBlobs`, taken together, stay within that ratio.
  */
 function wasteful(dataBlobs: readonly DataBlobUsage[], factor: number): readonly DataBlobUsage[] {
   const excessOf = ({ bytes, usedBytes, hasOutOfLineValues }: DataBlobUsage): number =>

@@ -1,6 +1,6 @@
 /**
- * Reads many extents for compaction and trimming, with few requests. Data blobs are sorted by log, so the extents of
- * neighbouring logs lie side by side, and one request can cover several.
+ * Reads many extents for compaction and trimming, with few requests. Within a data blob, the extents are sorted by log.
+ * So the extents of neighbouring logs lie side by side, and one request can cover several extents.
  */
 import type { DataBlobStore } from '../../../../net/rpc/data-blobs.ts';
 import { spansOf } from '../../../../wire/data-blob.ts';
@@ -10,8 +10,9 @@ import type { Extent } from '../../format/tiers.ts';
 const CONCURRENT_READS = 8;
 
 /**
- * Calls `take` with the records of each extent that can be read. `records` is a view of a larger buffer. A failed read
- * does not reject: the promise resolves with the first such error, or with undefined if there was none.
+ * Calls `take` with the records of each extent that can be read. `records` is a view of a larger buffer. Does not
+ * reject if a read fails. Instead it resolves with the error of the first failed read, or with undefined if all reads
+ * succeeded.
  */
 export async function loadExtents(
   dataBlobs: DataBlobStore,

@@ -1,7 +1,7 @@
 /**
- * A store of data blobs that reads from two tiers: the scribes and the archive. A cold data blob is read from the
- * archive first, and any other from the scribes first. If that fails, the other tier is tried. Writes always go to the
- * scribes.
+ * The store through which a worker reads the data blobs of named logs. It has two tiers: the scribes and the archive.
+ * A cold data blob is read from the archive first, and any other data blob from the scribes first. If that read fails,
+ * the other tier is tried. Writes always go to the scribes.
  */
 
 import { isScriptoriumError, ScriptoriumError } from '../../../../base/errors.ts';
@@ -32,7 +32,7 @@ export class TieredDataBlobs implements DataBlobStore {
 
   /**
    * Reads a range of a data blob, with its checksums verified. Rejects with RANGE_GONE, CORRUPT or a scribe's error.
-   * Rejects with UNREACHABLE if the archive may have the only copy, and does not deliver it.
+   * Rejects with UNREACHABLE if the archive may have the only copy, and that copy cannot be read now.
    */
   async read(id: number, offset: number, length: number): Promise<Uint8Array> {
     const fromScribes = (): Promise<Uint8Array> => this.#scribes.read(id, offset, length);
@@ -54,7 +54,8 @@ export class TieredDataBlobs implements DataBlobStore {
   }
 
   /**
-   * Resolves with a read token for the ranges. Null if any of them is cold, because clients cannot read the archive.
+   * Resolves with a read token for the ranges. Resolves with null if any range is in a cold data blob, because clients
+   * cannot read the archive.
    */
   async readTokenFor(ranges: readonly DataBlobRange[]): Promise<Uint8Array | null> {
     const coldThrough = this.#cold()?.through ?? 0;
@@ -62,8 +63,9 @@ export class TieredDataBlobs implements DataBlobStore {
   }
 
   /**
-   * Reads from the archive. While the archive is failing, only one read at a time tries it, and the others fail at
-   * once. Otherwise they would occupy all of the worker's slots for reads, and block the reads from the scribes.
+   * Reads from the archive. While the archive is failing, only one read at a time tries it, and the others fail
+   * immediately. A worker limits its concurrent reads, so reads that hang on the archive could otherwise block all
+   * reads from the scribes.
    */
   async #fromArchive(cold: ColdTier, id: number, offset: number, length: number): Promise<Uint8Array> {
     if (this.#failure !== null && this.#reading > 0) throw unreachable(cold, id, this.#failure);
@@ -80,9 +82,9 @@ export class TieredDataBlobs implements DataBlobStore {
       this.#reading--;
     }
     if (bytes !== null) return bytes;
-    // A cold data blob that is not found is reported as unreachable, not lost, because an unmounted folder looks empty
-    // too.
-    if (id <= cold.through) throw unreachable(cold, id, new Error('the data blob is not found there'));
+    // Report a missing cold data blob as unreachable rather than lost. The archive may be a folder on a disk that is
+    // not mounted, and such a folder merely looks empty.
+    if (id <= cold.through) throw unreachable(cold, id, new Error('the data blob was not found there'));
     throw new ScriptoriumError('RANGE_GONE', `neither the scribes nor the archive have data blob ${id}`);
   }
 }
@@ -92,7 +94,7 @@ const hasCode = (error: unknown, code: string): boolean => isScriptoriumError(er
 const unreachable = ({ url }: ColdTier, id: number, cause: unknown): ScriptoriumError =>
   new ScriptoriumError(
     'UNREACHABLE',
-    `old records are in data blob ${id} of the archive ${url}, which this worker cannot read now ` +
+    `the requested records are in data blob ${id} of the archive ${url}, which this worker cannot read now ` +
       `(${(cause as Error).message}); retry`,
     { cause },
   );

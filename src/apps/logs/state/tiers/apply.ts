@@ -1,7 +1,7 @@
 /**
  * Applies the operations of the leader's flusher to the state machine: opening a data blob, committing the records that
- * were moved into it, and cutting old records off a log. The flusher planned each operation from an earlier state, so
- * each is checked against the current state, and has no effect where it no longer fits.
+ * were moved into it, and trimming old records off a log (a "cut"). The flusher planned each operation from an earlier
+ * state, so each is checked against the current state. Any part that is no longer valid has no effect.
  */
 import { type Answer, STATUS } from '../../format/operations.ts';
 import {
@@ -54,7 +54,8 @@ function commit(logs: Logs, { dataBlob, moves }: CommitDataBlob): Answer {
 }
 
 function cut(logs: Logs, operation: Cut): Answer {
-  // A new leader can plan a cut before it has applied the entry that begins the hold, so the hold is checked here too.
+  // During the hold after a restore, nothing may be trimmed. A new leader can plan a cut before it has applied the
+  // entry that begins the hold, so the check in planner.ts is not enough.
   if (logs.isHeld) return STALE;
   const records = recordsOf(logs, operation);
   const { maxAgeMillis, maxBytes } = operation.retention;

@@ -3,7 +3,7 @@
  *
  * With many logs, these lists are most of the state machine's memory. So a list is a flat array of numbers, six for
  * each extent, and not an array of objects. A short list is further encoded as a string, which takes a third of the
- * array's memory. Every change is also reported to the ledger, which counts the used bytes of each data blob.
+ * array's memory. Every change is also reported to the `Ledger`, which counts the bytes in use in each data blob.
  */
 import { type Extent, IN_MEMORY } from '../../format/tiers.ts';
 import type { Ledger } from './ledger.ts';
@@ -17,7 +17,7 @@ const MAX_ARGUMENTS = 1024;
 const NONE: readonly number[] = [];
 
 /**
- * A cache of the most recently decoded list. One entry is enough, because the state machine works on one log at a time.
+ * A cache of the most recently decoded list. One list is enough, because the state machine works on one log at a time.
  */
 let decoded = { text: '', numbers: [] as readonly number[] };
 
@@ -26,7 +26,10 @@ export class Extents {
   #stored: string | number[] = '';
   #length = 0;
   #byteLength = 0;
-  /** The records of the extents that are in memory, by their first index. Null if there are none. */
+  /**
+   * An extent whose `dataBlob` is IN_MEMORY has not been flushed yet. This map holds the records of such extents, by
+   * the extent's first index. Null if there is no such extent.
+   */
   #held: Map<number, Uint8Array> | null = null;
 
   constructor(ledger: Ledger) {
@@ -95,8 +98,8 @@ export class Extents {
   }
 
   /**
-   * Counts the extents whose `field` is below `bound`. Both fields never decrease along the list, so this is a binary
-   * search.
+   * Counts the extents whose `field` is below `bound`. Uses a binary search, because neither field decreases along the
+   * list.
    */
   countBelow(field: 'firstIndex' | 'oldestMillis', bound: number): number {
     let low = 0;
@@ -134,7 +137,7 @@ export class Extents {
     for (const { firstIndex, records } of extents)
       if (records !== undefined) this.#held = (this.#held ?? new Map()).set(firstIndex, new Uint8Array(records));
     const numbers = typeof this.#stored === 'string' ? this.#numbers.slice() : this.#stored;
-    // Splice in place, without rebuilding the list: one commit may call this thousands of times for the same log.
+    // Splice in place, without rebuilding the list: committing one data blob may change a list thousands of times.
     numbers.splice(start * FIELDS, (end - start) * FIELDS, ...added.slice(0, MAX_ARGUMENTS));
     for (let at = MAX_ARGUMENTS; at < added.length; at += MAX_ARGUMENTS)
       numbers.splice(start * FIELDS + at, 0, ...added.slice(at, at + MAX_ARGUMENTS));

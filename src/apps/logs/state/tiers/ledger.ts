@@ -1,7 +1,7 @@
 /**
  * Space accounting for the state machine of named logs. The ledger counts the bytes that all logs together hold in
- * memory, and the bytes that they use in each data blob. When a data blob's used bytes reach 0, the ledger forgets it.
- * It then drops out of the catalog (the list of needed data blobs), and the scribes delete it.
+ * memory, and the bytes that they use in each data blob. When a data blob's used bytes reach 0, the ledger forgets that
+ * data blob. It is then missing from the catalog (the list of needed data blobs), so the scribes delete it.
  */
 
 import type { DataBlobRange } from '../../../../core/types.ts';
@@ -17,11 +17,11 @@ const MAX_TAIL_BYTES_FOR_COPIES = 64 * 1024 * 1024;
 export class Ledger {
   /** Size of all records that are in memory. */
   tailBytes = 0;
-  /** Number of the extents of all logs. */
+  /** Total number of extents in all logs. */
   extents = 0;
   /** Index of the log entry with the most recently applied operation. */
   index = 0;
-  /** The command that is being applied, or null if there is none. It is not in snapshots. */
+  /** The command that is being applied; null between commands. This field is not saved in snapshots. */
   source: Source | null = null;
   readonly #dataBlobs = new Map<number, { bytes: number; usedBytes: number; readonly hasOutOfLineValues: boolean }>();
   /** The highest id of a data blob that was ever opened. */
@@ -36,8 +36,8 @@ export class Ledger {
   #outOfLineBytes = 0;
 
   /**
-   * Whether memory has room for the records that a fork or a dead letter copies. These need a limit of their own,
-   * because the leader's backpressure looks only at the size of commands.
+   * Whether memory has room for copied records, which forks and dead letters create. Copies need a limit of their own,
+   * because a small command can copy many records, and the leader's backpressure sees only the size of commands.
    */
   get admitsCopies(): boolean {
     return this.tailBytes < MAX_TAIL_BYTES_FOR_COPIES;
@@ -64,8 +64,8 @@ export class Ledger {
   }
 
   /**
-   * Opens a data blob, and returns its id, which is the current entry's index. Null if this entry has already opened
-   * one.
+   * Opens a data blob and returns its id, which is the index of the current log entry. Returns null if this entry has
+   * already opened a data blob.
    */
   open(): number | null {
     if (this.index <= this.#lastDataBlob) return null;
@@ -75,7 +75,8 @@ export class Ledger {
   }
 
   /**
-   * Notes that out-of-line values go to the data blob `id` from now on (0: to none). Returns false if they already did.
+   * Notes that out-of-line values go to the data blob `id` from now on. An `id` of 0 means that no data blob is open
+   * for them. Returns false if nothing has changed.
    */
   openForOutOfLineValues(id: number, index: number): boolean {
     if (id === this.#outOfLineDataBlob) return false;
@@ -86,7 +87,10 @@ export class Ledger {
     return true;
   }
 
-  /** Adds an out-of-line value to its data blob's size. The value takes that space even if its appends are refused. */
+  /**
+   * Adds an out-of-line value to the size of its data blob. The value occupies that space even if the state machine
+   * refuses the appends that refer to it.
+   */
   noteOutOfLineValue({ dataBlob, offset, length }: DataBlobRange, index: number): void {
     // The data blob may have been opened before a code upgrade, in which case this ledger has not seen it yet.
     this.openForOutOfLineValues(dataBlob, index);
@@ -104,18 +108,19 @@ export class Ledger {
   }
 
   /**
-   * Closes an open data blob of size `bytes`, and calls `fill` to place extents in it. Returns false if it is not open.
+   * Closes the open data blob `id` with a size of `bytes`, and calls `fill`, which moves extents into it. Returns false
+   * if that data blob is not open.
    */
   commit(id: number, bytes: number, fill: () => void): boolean {
     if (!this.#writing.delete(id)) return false;
-    // Count one extra byte as used during `fill`, so that the data blob is not forgotten halfway.
+    // `use` forgets a data blob whose used bytes reach 0. Count one extra byte to prevent that during `fill`.
     this.#dataBlobs.set(id, { bytes, usedBytes: 1, hasOutOfLineValues: false });
     fill();
     this.use(id, -1);
     return true;
   }
 
-  /** Counts `bytes` more of a data blob as used, or fewer if negative. */
+  /** Adds `bytes`, which may be negative, to the used bytes of a data blob, or to `tailBytes` if `id` is IN_MEMORY. */
   use(id: number, bytes: number): void {
     if (id === IN_MEMORY) {
       this.tailBytes += bytes;
@@ -129,7 +134,7 @@ export class Ledger {
     if (dataBlob.usedBytes === 0) this.#dataBlobs.delete(id);
   }
 
-  /** Writes the ledger to a snapshot. Used bytes are left out, because restoring the logs counts them again. */
+  /** Writes the ledger to a snapshot. The used bytes are omitted, because restoring the logs recounts them. */
   write(writer: ByteWriter): void {
     for (const number of [
       this.index,

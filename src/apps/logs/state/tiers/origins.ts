@@ -10,9 +10,12 @@ import type { DataBlobRange } from '../../../../core/types.ts';
 import { DataBlobPlan } from '../../../../wire/data-blob-plan.ts';
 import { RECORD_HEADER_BYTES, recordAfter } from '../../format/records.ts';
 
-/** A smaller record is copied into the plan. A reference takes 34 bytes, and makes each scribe read the entry. */
+/**
+ * A record below this size is copied into the plan, because a reference is not worth it: a reference takes 34 bytes,
+ * and makes each scribe read the log entry.
+ */
 const MIN_NAMED_BYTES = 256;
-/** Numbers for each origin: the record's index, the index of its log entry, and its offset in the command. */
+/** Each origin is stored as three numbers: the record's index, its log entry's index, and its offset in the command. */
 const FIELDS = 3;
 
 /** The command that is being applied. */
@@ -23,7 +26,8 @@ export interface Source {
 }
 
 /**
- * Whether `record` is large enough to track, and is a view of the command. Events and dead letters are built elsewhere.
+ * Returns true if the origin of `record` should be tracked: the record is large enough, and its bytes lie within the
+ * command. Events and dead letters fail the second test, because the state machine builds them in other memory.
  */
 export const comesFrom = ({ command }: Source, record: Uint8Array): boolean =>
   record.length >= MIN_NAMED_BYTES &&
@@ -48,8 +52,8 @@ export class Origins {
   }
 
   /**
-   * Returns an encoded `DataBlobPlan` for the `count` records in `parts`, from `firstIndex` on. Null if none has an
-   * origin.
+   * Returns an encoded `DataBlobPlan` for the `count` records in `parts`, of which the first has the index
+   * `firstIndex`. Returns null if none of these records has a known origin.
    */
   planFor(firstIndex: number, count: number, parts: readonly Uint8Array[]): Uint8Array | null {
     const numbers = this.#numbers;

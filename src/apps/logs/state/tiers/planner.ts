@@ -3,11 +3,11 @@
  * asks for one of two kinds of plan:
  *
  * - A flush plan lists in-memory records to write to a data blob.
- * - A compaction plan lists records to trim, small extents to merge, and extents to move out of victims, which are the
- *   data blobs that the flusher wants to empty.
+ * - A compaction plan lists records to trim, small extents to merge, and extents to move out of victims. A victim is a
+ *   data blob that the flusher wants to empty.
  *
- * Commands wait while a query runs, so each plan covers a bounded amount of work, and says where the next should
- * continue.
+ * The state machine applies no commands while a query runs. So each plan covers a bounded amount of work, and says
+ * where the next plan should continue.
  */
 import { keepShape } from '../../../../base/keep-shape.ts';
 import { recordsOf } from '../../format/flushed-page.ts';
@@ -21,18 +21,22 @@ import { Ledger } from './ledger.ts';
 
 /** Maximum number of logs and extents that one query visits. */
 const MAX_VISITS = 10_000;
-/** A plan is full at this many bytes. It can overshoot by an extent and a record, and still stays below 4 MiB. */
+/**
+ * A plan is full once it covers this many bytes. It can exceed this limit by one extent and one record, which still
+ * keeps it below 4 MiB.
+ */
 const MAX_ENOUGH_BYTES = 1024 * 1024;
 const MAX_EXTENT_BYTES = 1024 * 1024;
 /**
- * Small extents are merged if at least MIN_MERGED are adjacent, and together have GROWTH times the size of the first.
+ * A run of small extents is merged if it has at least MIN_MERGED extents, and their total size is at least GROWTH times
+ * the size of the first extent.
  */
 const MIN_MERGED = 8;
 const MAX_MERGED = 256;
 const GROWTH = 4;
 /**
- * Large out-of-line appends are not rewritten just to merge them, until all logs have this many extents (48 bytes
- * each).
+ * An extent of large out-of-line values is normally not merged with others, because merging rewrites its bytes. But
+ * each extent takes 48 bytes of memory. Once all logs together have this many extents, such extents are merged too.
  */
 const MAX_EXTENTS = 2 ** 20;
 
@@ -134,8 +138,9 @@ class Planner {
   }
 
   /**
-   * Returns the extents from `position` on that should be rewritten as one, or none if the extent there should stay.
-   * This is size-tiered compaction: each merge multiplies an extent's size, so a byte is copied only a few times.
+   * Returns the extents from `position` on that should be rewritten as one extent. Returns an empty array if the extent
+   * at `position` should stay as it is. This is size-tiered compaction: each merge multiplies an extent's size, so a
+   * byte is copied only a few times.
    */
   #compactionAt(records: Records, position: number): Extent[] {
     if (records.extents.dataBlobAt(position) === IN_MEMORY) return [];
@@ -189,8 +194,8 @@ keepShape(
 );
 
 /**
- * Returns what to drop from the start of a log: records beyond its retention, and already dropped records that still
- * take space in its first extent. Returns null if there is nothing to drop.
+ * Returns what to drop from the start of a log, or null if there is nothing to drop. The result covers records beyond
+ * the log's retention, and records that were already trimmed but still take space in the log's first extent.
  */
 function trimOf(identity: LogIdentity, records: Records, nowMillis: number): Trim | null {
   const { retention, extents } = records;
@@ -221,7 +226,8 @@ function boundaryBySize(records: Records): { readonly index: number; readonly ex
   const { extents, tail } = records;
   let excessBytes = records.byteLength - (records.retention.maxBytes ?? Number.POSITIVE_INFINITY);
   if (excessBytes <= 0) return NO_EXCESS;
-  // A fork's extent may include bytes of its source, which must not count against this log. Wait until it is compacted.
+  // An extent of a fork may end with records that belong only to the log from which it was forked. Their bytes must not
+  // count against the fork's limit, so drop nothing until compaction has removed them.
   for (let position = 0; position < extents.length; position++) if (records.hasForeignEnd(position)) return NO_EXCESS;
   for (let position = 0; position < extents.length; position++) {
     const { firstIndex, count, bytes } = extents.at(position);

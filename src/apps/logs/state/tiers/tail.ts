@@ -9,10 +9,11 @@ import { countWhile } from '../count-while.ts';
 
 /** Chunks grow up to this size. A longer record gets a chunk of its own. */
 const CHUNK_BYTES = 64 * 1024;
-/** A full buffer is replaced by one that is larger than needed by this factor. */
+/** When a buffer is full, its replacement has this many times the size that is needed. */
 const GROWTH = 1.5;
 /**
- * Small buffers grow faster, because an allocation costs as much as several appends, and every flush empties the tail.
+ * Up to `bytes`, a buffer grows by the larger factor `growth`. An allocation costs as much as several appends, and a
+ * tail must grow from nothing again after every flush.
  */
 const SMALL = { bytes: 8 * 1024, growth: 4 };
 
@@ -54,8 +55,8 @@ export class Tail {
   }
 
   /**
-   * Appends a record without its content. The caller must at once write the content into the `length` bytes before
-   * `end`.
+   * Appends a record without its content. The caller must immediately write the content into `bytes`, from the offset
+   * `end - length` to `end`.
    */
   appendBlank(length: number, timestampMillis: number): { readonly bytes: Buffer; readonly end: number } {
     const size = RECORD_HEADER_BYTES + length;
@@ -88,7 +89,7 @@ export class Tail {
     if (capacityFor(chunk.end - start) < chunk.bytes.length) resize(chunk, chunk.end - start);
   }
 
-  /** Index of the first record of that time or later; if there is none, the next index. */
+  /** Returns the index of the first record written at or after `timestampMillis`, or `nextIndex` if there is none. */
   indexSince(timestampMillis: number): number {
     const earlier = countWhile(this.#chunks, (chunk) => timeAt(chunk, chunk.start) < timestampMillis);
     const chunk = this.#chunks[earlier - 1];
@@ -98,7 +99,7 @@ export class Tail {
     return index;
   }
 
-  /** Index of the first record that has at least `bytes` before it; if there is none, the next index. */
+  /** Returns the index of the first record that begins at least `bytes` into the tail, or else `nextIndex`. */
   indexAfter(bytes: number): number {
     let left = bytes;
     for (const chunk of this.#chunks) {
@@ -117,8 +118,8 @@ export class Tail {
   }
 
   /**
-   * Yields up to `limit` records from the index `from` on, and stops after the record that reaches `enoughBytes`. Each
-   * yielded buffer holds one or more encoded records, and is a view that is valid until the tail next changes.
+   * Yields up to `limit` records, starting at the index `from`. Stops early once it has yielded at least `enoughBytes`.
+   * Each yielded buffer holds one or more encoded records, and is a view that is valid until the tail next changes.
    */
   *read(from: number, limit: number, enoughBytes: number): Generator<Uint8Array, void> {
     if (from >= this.#nextIndex || limit === 0) return;
@@ -148,7 +149,8 @@ export class Tail {
   }
 
   /**
-   * Fills an empty tail with pieces from `snapshot`, starting at `firstIndex`. Throws if a piece is not whole records.
+   * Fills an empty tail with the pieces that `snapshot` yielded. The first record gets the index `firstIndex`. Throws
+   * if a piece does not consist of whole records.
    */
   restore(firstIndex: number, pieces: Iterable<Uint8Array>): void {
     this.#firstIndex = firstIndex;
@@ -200,7 +202,7 @@ export class Tail {
 const capacityFor = (bytes: number): number =>
   Math.ceil(Math.max(bytes * GROWTH, Math.min(bytes * SMALL.growth, SMALL.bytes)));
 
-/** Moves the records of a buffer into one of `size` bytes. */
+/** Moves the records of `chunk` to the start of a new buffer of `size` bytes. */
 function resize(chunk: Chunk, size: number): void {
   const bytes = Buffer.allocUnsafeSlow(size);
   chunk.bytes.copy(bytes, 0, chunk.start, chunk.end);
