@@ -80,8 +80,8 @@ test('a schema cannot take a default from the clock', () => {
 });
 
 test('values in place of a schema are refused by defineMachine', () => {
-  // @ts-expect-error: this is no schema
   assert.throws(
+    // @ts-expect-error: this is no schema
     () => defineMachine({ ...plain, settings: { priceCents: 5 } }),
     /pass the values themselves to `startNode`/,
   );
