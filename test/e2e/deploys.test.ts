@@ -93,6 +93,19 @@ for (const saving of ['none', 'lossy'] as const)
     assert.equal(await buy(await cluster.start(0, corrected)), '40');
   });
 
+test('a replay from a snapshot is refused if the new code has no `restore`, and the worker keeps serving', async (context) => {
+  const cluster = await startCluster(context);
+  const first = release(10);
+  const worker = await cluster.start(0, first);
+  await buy(worker);
+  await worker.takeSnapshot();
+  const second = new URL('till-2.mjs', first);
+  copyFileSync(release(10, SAVING.none), second);
+  const refusal = { code: 'CHANGE_REFUSED', message: /has no `snapshot` and `restore`.*nothing has changed/ };
+  await assert.rejects(upgradeMachine(cluster.contacts, fileURLToPath(second), true), refusal);
+  assert.equal(await buy(worker), '20');
+});
+
 test('a worker that restarts with its old command line does not undo a code upgrade', async (context) => {
   const cluster = await startCluster(context);
   const first = release(10);

@@ -322,7 +322,7 @@ export class MachineHost {
    * Rejects with STATE_MACHINE_FAILED if the thread dies or the state machine throws. A throw leaves the state intact.
    */
   async *snapshot(): AsyncGenerator<Uint8Array, void> {
-    assert(this.#canSnapshot, 'only a state machine with `snapshot` is asked for one');
+    this.#checkCanSnapshot();
     const firstRun = this.#nextRun;
     let next = this.#nextBlock(firstRun);
     for (let block = await next; block !== null; block = await next) {
@@ -339,7 +339,8 @@ export class MachineHost {
    * state machine throws, this rejects with STATE_MACHINE_FAILED. In both cases the thread is ended.
    */
   async restore(index: number, blocks: AsyncIterable<Uint8Array>): Promise<void> {
-    assert(this.#canSnapshot && this.#sentIndex === 0, 'only a new state machine with `restore` is restored');
+    assert(this.#sentIndex === 0, 'only a new state machine is restored');
+    this.#checkCanSnapshot();
     const refusal = this.#refusal;
     if (refusal !== null) throw refusal;
     const feed = new BlockFeed((isBusy) => this.#runWatchdog.progress(isBusy));
@@ -437,6 +438,12 @@ export class MachineHost {
   async stop(): Promise<void> {
     this.#close(new ScriptoriumError('CLOSED', 'the state machine was stopped', { outcome: 'unknown' }));
     await this.#thread.stop();
+  }
+
+  /** Throws SNAPSHOT_REFUSED. A caller cannot check this in advance, because the log or a snapshot selects the code. */
+  #checkCanSnapshot(): void {
+    if (this.#canSnapshot) return;
+    throw new ScriptoriumError('SNAPSHOT_REFUSED', `${this.#loaded.file} has no \`snapshot\` and \`restore\``);
   }
 
   async #ask(queries: readonly Uint8Array[]): Promise<readonly (Uint8Array | ScriptoriumError)[]> {
