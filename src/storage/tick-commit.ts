@@ -209,7 +209,8 @@ export class TickCommit {
   /** Stages one entry. Resolves with its index once it is durable. */
   append(appender: Appender, entry: Uint8Array, attached?: AttachedValue): Promise<number> {
     const bytes = ENTRY_HEADER_BYTES + entry.length;
-    if (!this.#admits(bytes)) return Promise.reject(this.#admissionError());
+    const refusal = this.#whyNotAdmitted(appender, 1, bytes);
+    if (refusal !== null) return Promise.reject(refusal);
     this.#prepare(appender, bytes);
     this.#stage.add(entry);
     return this.#added(appender, 1, bytes, attached);
@@ -225,7 +226,8 @@ export class TickCommit {
     bytes: number,
     attached?: AttachedValue,
   ): Promise<number> {
-    if (!this.#admits(bytes)) return Promise.reject(this.#admissionError());
+    const refusal = this.#whyNotAdmitted(appender, entries.length, bytes);
+    if (refusal !== null) return Promise.reject(refusal);
     this.#prepare(appender, bytes);
     for (const entry of entries) this.#stage.add(entry);
     return this.#added(appender, entries.length, bytes, attached);
@@ -233,7 +235,8 @@ export class TickCommit {
 
   /** Appends `count` encoded entries to one batch. Resolves with the index of the last. */
   appendSection(appender: Appender, section: Uint8Array, count: number, attached?: AttachedValue): Promise<number> {
-    if (!this.#admits(section.length)) return Promise.reject(this.#admissionError());
+    const refusal = this.#whyNotAdmitted(appender, count, section.length);
+    if (refusal !== null) return Promise.reject(refusal);
     this.#prepare(appender, section.length);
     this.#stage.addSection(section, count);
     return this.#added(appender, count, section.length, attached);
@@ -338,12 +341,14 @@ export class TickCommit {
     this.#refusal ??= refusal;
   }
 
-  #admits(bytes: number): boolean {
-    return this.#refusal === null && this.#pendingBytes + bytes <= this.#maxPendingBytes;
-  }
-
-  #admissionError(): ScriptoriumError {
-    return this.#refusal ?? new ScriptoriumError('OVERLOADED', 'writes waiting for the disk exceed maxPendingBytes');
+  /** Returns the error for an append of `count` entries with `bytes` in all; null if the append may be staged. */
+  #whyNotAdmitted({ nextIndex }: Appender, count: number, bytes: number): ScriptoriumError | null {
+    if (this.#refusal !== null) return this.#refusal;
+    // A snapshot with `skipAhead` can move a log to any index, so a log can run out of indexes.
+    if (nextIndex + count > Number.MAX_SAFE_INTEGER)
+      return new ScriptoriumError('TOO_LARGE', 'an entry would get an index above 2^53 - 2; use another log');
+    if (this.#pendingBytes + bytes <= this.#maxPendingBytes) return null;
+    return new ScriptoriumError('OVERLOADED', 'writes waiting for the disk exceed maxPendingBytes');
   }
 
   /** Ensures that the open batch belongs to `appender` and has room for `bytes`, and that it will be submitted. */

@@ -379,6 +379,21 @@ test('snapshots that fail', async (context) => {
   });
 });
 
+test('a log that has reached the highest index refuses appends, and other logs still take them', async () => {
+  await using log = await open();
+  const highest = Number.MAX_SAFE_INTEGER - 1;
+  await log.saveSnapshot(highest - 1, [], { skipAhead: true });
+  const refusal = { code: 'TOO_LARGE', outcome: 'not-executed' };
+  const [, last, , , other] = await Promise.all([
+    assert.rejects(log.appendBatch(letters('ab')), refusal),
+    log.append(bytes('c')),
+    assert.rejects(log.append(bytes('d')), refusal),
+    assert.rejects(log.appendEncoded(bytes('\x01\0\0\0e')), refusal),
+    log.sublog(1).append(bytes('f')),
+  ]);
+  assert.deepEqual([last, other, await joined(log.read())], [highest, 1, 'c']);
+});
+
 test('a damaged snapshot', async (context) => {
   const directory = temporaryDirectory();
   await using log = await open(directory);
