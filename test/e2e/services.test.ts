@@ -92,6 +92,20 @@ test('a service receives the report of a state that was restored from a snapshot
   });
 });
 
+test('a call that a service aborts from its `admit` hook is not executed', async (context) => {
+  const rig = await startRig(context);
+  const shedding = new AbortController();
+  const admit = (): null => {
+    shedding.abort();
+    return null;
+  };
+  const services = { shed: () => ({ admit }) };
+  const worker = await rig.startWorker('a', { machine: { module: release(1) }, services });
+  await worker.propose(NOTHING, { ...LONG, evenIfFull: true });
+  await assert.rejects(worker.propose(NOTHING, { ...LONG, signal: shedding.signal }), { code: 'ABORTED' });
+  assert.equal(await buy(worker), '2');
+});
+
 test('commands that a service holds back do not get into the log by a failover', async (context) => {
   const rig = await startRig(context);
   let refusals = 0;

@@ -62,7 +62,10 @@ export class Admission {
 
   /** Passes the proposal on, holds it back, or refuses it with OVERLOADED. */
   propose(proposal: Proposal): void {
-    if (this.#held.size === 0 && this.#admits(proposal)) this.#parts.propose(proposal);
+    const isAdmitted = this.#held.size === 0 && this.#admits(proposal);
+    // A service's `admit` hook may have aborted the call, and the bytes of an ended call are gone.
+    if (proposal.isWithdrawn === true) this.#refuse(proposal, 'its caller gave up');
+    else if (isAdmitted) this.#parts.propose(proposal);
     else if (this.#cannotFit(proposal)) this.#refuse(proposal);
     else if (
       this.#held.size > 0 &&
