@@ -71,8 +71,8 @@ export async function planRollback(version: number, options: RollbackOptions): P
 
 /**
  * Carries out a plan from `planRollback`, accepting the losses that the plan shows, and resolves with a report of what
- * was done. Calls made since the plan may add to the report's `groups`. After an error with the outcome `unknown`, call
- * this function again: the rollback happens only once.
+ * was done. The report may count more calls than the plan, because it includes those made since the plan. After an
+ * error with the outcome `unknown`, call this function again: the rollback happens only once.
  * @example
  *   const where = { workers: ['127.0.0.1:7120'] };
  *   await rollBack(await planRollback(1, where), where);
@@ -172,7 +172,8 @@ async function oldCode(
 
 /**
  * Rethrows an error, with a better remedy for CODE_MISSING. The worker's message says to put the missing module next to
- * the worker's own module. That is not enough here, because the old module usually has the same file name as the new.
+ * the worker's own module. That is not enough for a rollback: the old module usually has the same file name as the new
+ * one, so it must also be renamed.
  */
 function explainMissing(cause: unknown): never {
   if (!isScriptoriumError(cause) || cause.code !== 'CODE_MISSING') throw cause;

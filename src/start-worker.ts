@@ -75,8 +75,8 @@ export async function launchWorker(options: LaunchOptions, overrides?: WorkerOve
   checkOptions(options);
   const logs = { load: async () => (await import('./apps/logs/server/server.ts')).logsServiceWith(options.flushing) };
   const services = { logs, ...BUILT_IN_SERVICES, archive: await archiveService(options.archive) };
-  // Imported on demand. A client that imports the package also imports this file, and the worker's thread pool fails
-  // to load if that client has been bundled.
+  // This import is dynamic for the sake of programs that use only the client. They load this file too, because they
+  // import the package. If such a program has been bundled, the worker's thread pool would fail to load in it.
   const { WorkerNode } = await import('./node/worker/node.ts');
   return await WorkerNode.launch(services, options, overrides);
 }

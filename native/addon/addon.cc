@@ -8,7 +8,7 @@
 //   addon_links.h    NativeLinks, the connections between servers
 //   addon_tls.h      NativeTlsSession, the TLS handshake of such a connection
 //   addon_values.h   conversions between JavaScript and C++
-//   addon_task.h     runs slow work on a worker thread, and settles a promise (addon_promise.h)
+//   addon_task.h     runs slow work on Node's thread pool, and settles a promise (addon_promise.h)
 //   addon_loop.h     watches a file descriptor on Node's event loop
 #include <fcntl.h>
 #include <malloc.h>
@@ -139,7 +139,7 @@ Napi::Value Format(const Napi::CallbackInfo& info) {
       [](Napi::Env env) -> Napi::Value { return env.Undefined(); });
 }
 
-// Runs `work` on a worker thread. Returns a promise of its result, converted to a JavaScript object.
+// Runs `work` on Node's thread pool. Returns a promise of its result, converted to a JavaScript object.
 template <typename Made>
 Napi::Value Answer(Napi::Env env, std::function<Result<Made>()> work) {
   auto made = std::make_shared<Made>();

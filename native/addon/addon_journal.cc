@@ -1,4 +1,7 @@
 // Implements NativeJournal (addon_journal.h). Unless a comment says otherwise, this code runs on the JavaScript thread.
+//
+// The journal's events, such as a completed write, can arise on any thread. The listener methods in the header store
+// each event and call WakeUp(). That queues a call of Deliver() on the JavaScript thread, which reports the events.
 #include "addon/addon_journal.h"
 
 #include <utility>
@@ -116,8 +119,8 @@ void NativeJournal::Deliver(Napi::Env env) {
   const Napi::HandleScope scope(env);
   // Clear the "wake-up queued" flag before reading the events, so that any later event queues a new wake-up.
   is_wake_queued_.store(false);
-  // The journal's threads can report events before `journal_` is set, and even if opening fails. Such events stay
-  // queued until Open() has succeeded and causes another call of this function.
+  // Open() runs in the background, so the journal's threads can report events before it has succeeded. Leave such
+  // events queued. If Open() succeeds, it sets `recovered_` and calls WakeUp() again.
   if (!recovered_ || on_durable_.IsEmpty()) return;
   if (driveable_.exchange(false) && watch_ != nullptr) Drive();
   if (handed_back_.exchange(false) && lent_ != nullptr) on_handed_back_.Call({});
@@ -169,9 +172,11 @@ void NativeJournal::Drive() {
 }
 
 Napi::Value NativeJournal::Flush(const Napi::CallbackInfo& info) {
-  // `watch_` is null if the journal writes on its own thread, or is not open. There is then nothing to do.
+  // Only with io_uring does this thread submit the writes, and `watch_` watch for their completion. In the other write
+  // modes, and while the journal is not open, `watch_` is null and there is nothing to flush.
   if (watch_ == nullptr) return info.Env().Undefined();
-  // flush() must not call a JavaScript listener. If a write has already completed, the event loop reports it soon.
+  // Drive() may find that a write has completed. But flush() must not call a JavaScript listener, so Soon() leaves the
+  // report to the next turn of the event loop.
   Drive();
   if (durable_write_sequence_ > delivered_write_sequence_) watch_->Soon();
   return info.Env().Undefined();
@@ -272,8 +277,9 @@ Napi::Value NativeJournal::Close(const Napi::CallbackInfo& info) {
 Napi::Value NativeJournal::WriteSequence(Napi::Env env, const Result<uint64_t>& write_sequence) {
   if (!write_sequence.ok()) return Throw(env, write_sequence.status());
   last_write_sequence_ = write_sequence.value();
-  // The fast path's thread may already have made the record durable. In that case OnDurable() did not wake JavaScript,
-  // because it did not know yet that JavaScript waits for this record (`last_write_sequence_`). So wake it here.
+  // While the fast path is granted, OnDurable() wakes JavaScript only if `last_write_sequence_` shows that JavaScript
+  // is waiting. The fast path's thread may have made this record durable before the assignment above, and so have
+  // skipped the wake-up. In that case, wake JavaScript here.
   if (durable_write_sequence_ >= write_sequence.value()) WakeUp();
   UpdateReference(env);
   return ToNumber(env, write_sequence.value());
@@ -355,9 +361,10 @@ std::optional<FastPath::Progress> NativeJournal::Revoke() {
   return std::move(revoked.progress);
 }
 
+// Converts the fast path's progress into the result of renewFastPath() or revokeFastPath().
 Napi::Value NativeJournal::Report(Napi::Env env, const FastPath::Progress& progress) {
-  // This report tells JavaScript the durable write sequence number, so that number counts as delivered. The exception
-  // is when JavaScript waits for a record that it appended itself: `on_durable_` must then still be called.
+  // The result includes the durable write sequence number, so Deliver() need not pass that number to `on_durable_`.
+  // But if JavaScript is waiting for a record that it appended itself, `on_durable_` must still be called.
   if (last_write_sequence_ <= delivered_write_sequence_)
     delivered_write_sequence_ = std::max<uint64_t>(delivered_write_sequence_, progress.durable_write_sequence);
   return ToObject(env, progress);

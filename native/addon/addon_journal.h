@@ -4,8 +4,8 @@
 // other write modes, a thread of the journal writes, and wakes JavaScript through a thread-safe function of Node-API.
 // At most one call of that function is queued, and one call can report many events.
 //
-// While the fast path (link/fast_path.h) is granted, its thread watches the ring in place of the event loop. A write
-// that completes then wakes JavaScript only if JavaScript is waiting for a record that it appended itself.
+// While the fast path (link/fast_path.h) has a grant, the fast path's thread watches the ring in place of the event
+// loop. A completed write then wakes JavaScript only if JavaScript is waiting for a record that it appended itself.
 #ifndef SCRIPTORIUM_ADDON_JOURNAL_H_
 #define SCRIPTORIUM_ADDON_JOURNAL_H_
 
@@ -78,6 +78,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
 
   ~NativeJournal() override { ShutDown(); }
 
+  // Reports the pending events to the JavaScript listeners. Runs on the JavaScript thread.
   void Deliver(Napi::Env env);
 
  private:
@@ -98,7 +99,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
     durable_write_sequence_ = write_sequence;
     // Do not wake JavaScript if the fast path has handled the event and JavaScript is not waiting for any record.
     if (is_taken && last_write_sequence_ <= delivered_write_sequence_) return;
-    // If this call comes from Drive() on the JavaScript thread, the caller of Drive() delivers the event.
+    // No wake-up is needed inside Drive() on the JavaScript thread, because the caller of Drive() delivers the event.
     if (std::this_thread::get_id() != thread_ || !driving_) WakeUp();
   }
   void OnFailure(const Status& status) override {
@@ -118,7 +119,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   }
   void OnSpace() override {
     space_changed_ = true;
-    blocked_on_space_ = true;  // Let JavaScript know if any records are waiting for disk space.
+    blocked_on_space_ = true;  // Makes Deliver() also check whether any records are waiting for disk space.
     WakeUp();
   }
   void OnBlockedOnSpace() override {
@@ -132,6 +133,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   void WakeUp() {
     if (!is_wake_queued_.exchange(true)) wake_.NonBlockingCall();
   }
+  // Submits the waiting writes and handles the completed ones, on the JavaScript thread.
   void Drive();
   std::optional<FastPath::Progress> Revoke();
   Napi::Value Report(Napi::Env env, const FastPath::Progress& progress);

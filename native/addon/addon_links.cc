@@ -19,8 +19,9 @@ constexpr napi_type_tag kLinksTag = {0x6b1f0c5d2a7e4391, 0x9d3c58e1b40f7a26};
 // id, u32 payload length, u16 kind, u16 close code, and u32 microseconds for which the event was held back.
 constexpr size_t kEventHeaderBytes = 16;
 constexpr size_t kMinEventsBytes = 4096;
-// A leader holds a scribe's reply to an append back from JavaScript until a quorum has replied (link/held_reply.h).
-// After this time the reply is delivered even without a quorum, so that the leader sees a slow scribe's progress too.
+// On a leader, the addon holds a scribe's reply to an append back from JavaScript until a quorum has replied, because
+// the reply cannot commit anything before then (link/held_reply.h). After this time the reply is delivered even without
+// a quorum, so that the leader still learns of that scribe's progress.
 constexpr uint64_t kMaxHeldMillis = 2;
 
 }  // namespace
@@ -39,8 +40,8 @@ bool Link::Start(Napi::Env env) {
 std::shared_ptr<Connection> Link::Lend() {
   const bool is_quiet = connection_->input() == Connection::State::kOpen && connection_->outbox_bytes() == 0;
   if (!is_reading() || owes_item_ || reply_.is_held() || !is_quiet) return nullptr;
-  // Do not lend the link while a message is only partly received. JavaScript counts each part of a slow message as a
-  // heartbeat, and the fast path would not report those parts.
+  // Do not lend the link while a message is only partly received. While a large message arrives, JavaScript needs the
+  // kPartial events to know that the leader is alive, and the fast path does not report them.
   if (connection_->reader().in_message()) return nullptr;
   is_lent_ = true;
   Update();
@@ -159,9 +160,9 @@ std::shared_ptr<Link> NativeLinks::Find(const Napi::Value& links, const Napi::Va
   return link == nullptr ? nullptr : link->shared_from_this();
 }
 
-// JavaScript: new NativeLinks(events, listener), where `events` is the shared buffer. The caller must keep both
-// arguments alive, because this object references them only weakly while no link is open. The listener refers back to
-// this object, so a strong reference would form a cycle that is never garbage-collected.
+// JavaScript: new NativeLinks(events, listener), where `events` is the shared buffer. While no link is open, this
+// object holds only weak references to the two arguments, so the caller must keep them alive. Strong references would
+// form a cycle that is never garbage-collected, because the listener refers back to this object.
 NativeLinks::NativeLinks(const Napi::CallbackInfo& info) : ObjectWrap(info) {
   const Result<std::span<const uint8_t>> events = ToBytes(info[0], "events");
   if (!events.ok() || events.value().size() < kMinEventsBytes || !info[1].IsFunction()) {
@@ -186,9 +187,10 @@ void NativeLinks::OnEnvironmentEnd(void* self) {
 }
 
 // JavaScript: open(descriptor, isDialled, maxFrameBytes, maxOutboxBytes, answer, rest, session). Opens a link on a
-// duplicate of `descriptor`. `answer` is the HTTP response to send first, `rest` holds the bytes that already arrived
-// after the HTTP upgrade, and `session` is a TLS session or null. Returns the link's id, or 0 if the process has no
-// file descriptor left. In both cases, the caller can no longer use `session`.
+// duplicate of `descriptor`. Returns the link's id, or 0 if the process has no file descriptor left.
+//   answer    the HTTP response to the upgrade request, which is sent before any frame
+//   rest      the bytes that have already arrived after the HTTP upgrade
+//   session   a TLS session, or null. The caller can no longer use the session, even if the result is 0.
 Napi::Value NativeLinks::Open(const Napi::CallbackInfo& info) {
   const Napi::Env env = info.Env();
   const Result<uint64_t> descriptor = ToInteger(info[0], "descriptor");

@@ -90,8 +90,9 @@ class NativeLinks final : public Napi::ObjectWrap<NativeLinks> {
   Napi::Reference<Napi::Uint8Array> events_reference_;
   std::span<uint8_t> events_;  // Shared with JavaScript.
   size_t queued_bytes_ = 0;
-  // On a leader, the scribes' replies are held back until `quorum_` links have reported a durable index above the
-  // commit index `commit_` (link/held_reply.h). If `quorum_` is 0, no reply is held back.
+  // A scribe's reply cannot commit anything until a quorum has stored more than is already committed. So a
+  // leader's addon holds replies back from JavaScript (link/held_reply.h), until `quorum_` links have reported a
+  // durable index above the commit index `commit_`. If `quorum_` is 0, no reply is held back.
   uint64_t quorum_ = 0;
   uint64_t commit_ = 0;
   bool has_hook_ = false;

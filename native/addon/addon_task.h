@@ -13,8 +13,8 @@
 
 namespace scriptorium::addon {
 
-// Runs the function `work` on another thread. Then calls the function `value` on the JavaScript thread, and resolves
-// the promise with its result. If `work` has failed, the promise is rejected instead.
+// A task has two steps. `work` runs on another thread, and returns a status. `value` then runs on the JavaScript
+// thread, and builds the result with which the promise is resolved. If `work` has failed, the promise is rejected.
 class Task final : public Napi::AsyncWorker {
  public:
   using Work = std::function<Status()>;

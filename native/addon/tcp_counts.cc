@@ -13,6 +13,7 @@ std::optional<TcpCounts> CountsOf(int descriptor) {
   tcp_info info{};
   socklen_t length = sizeof info;
   if (getsockopt(descriptor, IPPROTO_TCP, TCP_INFO, &info, &length) != 0) return std::nullopt;
+  // Retransmissions that the receiver has reported as duplicates (D-SACK), so the original packet was not lost.
   const uint32_t needless = info.tcpi_dsack_dups;
   return TcpCounts{
       .round_trip_micros = info.tcpi_rtt,

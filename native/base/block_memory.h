@@ -35,8 +35,8 @@ inline BlockMemory AloneBlock(size_t bytes) {
   return {std::make_shared<AlignedBuffer>(bytes, alignment), 0, bytes};
 }
 
-// Allocates the memory for blocks. The first two blocks get separate buffers, because a journal with little work needs
-// only two blocks, and a slab would waste memory.
+// Allocates the memory for blocks from slabs. The size of a slab is rounded up to whole huge pages (2 MiB). The first
+// two blocks get separate buffers instead: a journal with little work needs no more, and would waste most of a slab.
 class BlockSlabs {
  public:
   BlockMemory Cut(size_t bytes) {

@@ -13,7 +13,8 @@ uint32_t Crc32c(const uint8_t* data, size_t bytes, uint32_t crc = 0);
 inline constexpr size_t kCrcSectorBytes = 512;
 // Computes one checksum for each 512-byte sector. Faster than one Crc32c() call per sector.
 void Crc32cSectors(const uint8_t* data, size_t sectors, uint32_t* crcs);
-// Joins two checksums: returns Crc32c(a+b), given Crc32c(a) and Crc32c(b). `b` must be one sector.
+// Returns the checksum of `a` followed by `b`, given `crc` = Crc32c(a) and `sector_crc` = Crc32c(b). `b` must be
+// exactly one sector.
 uint32_t Crc32cAppendSector(uint32_t crc, uint32_t sector_crc);
 
 // Computes the checksum with lookup tables only, so that tests can compare it with the CRC instruction.

@@ -83,7 +83,8 @@ Result<SublogBase> DecodeSublogBase(std::span<const uint8_t> payload) {
   if (const auto vote = reader.Bytes(base.hard_state.voted_for.size()); !vote.empty()) {
     std::memcpy(base.hard_state.voted_for.data(), vote.data(), vote.size());
   }
-  // Both counts below are limited by the remaining input, so that a damaged count cannot exhaust the memory.
+  // A term run takes at least two bytes, and a configuration at least one. So the remaining input limits both counts,
+  // and a damaged count cannot exhaust the memory.
   const uint64_t runs = reader.NextUpTo(reader.left() / 2);
   TermRun last{0, 0};
   for (uint64_t run = 0; run < runs && reader.ok(); ++run) {

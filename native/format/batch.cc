@@ -49,7 +49,8 @@ bool HasValidPlace(const uint8_t* batch) {
 }  // namespace
 
 bool IsWholeBulk(const BatchHeader& header, std::span<const uint8_t> batch) {
-  // An out-of-line value consists of whole 4 KiB blob blocks, and carries one checksum for each.
+  // After its first kStubBytes, a bulk batch holds `length` bytes of data. The data of an out-of-line value consists of
+  // whole 4 KiB blob blocks, and the batch also holds a 4-byte checksum for each block.
   constexpr uint64_t kBlockBytes = 4096;
   constexpr uint64_t kSumBytes = 4;
   constexpr uint64_t kMaxDataBlobBytes = 64 << 20;

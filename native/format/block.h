@@ -1,8 +1,8 @@
 // Blocks and records, the units in which the journal writes. docs/internals/disk-format.md has the layouts.
 //
-// Overview of this folder, which defines the journal's files: a journal is a directory of segment files (segment.h).
-// A segment holds blocks, which are numbered consecutively across all segments. One group commit writes one block. A
-// block holds records, such as a batch of log entries (batch.h), a vote or a truncation. The other headers describe:
+// This folder defines the journal's files. A journal is a directory of segment files (segment.h). A segment holds
+// blocks, which are numbered consecutively across all segments. One group commit writes one block. A block holds
+// records, such as a batch of log entries (batch.h), a vote or a truncation. The rest of the folder describes:
 //   base_record.h    the records at the start of a segment, which repeat the state of all sublogs
 //   footer.h         the list of records at the end of a full segment; trailer.h says where that list is
 //   free_segment.h   the reuse of old segment files, helped by prior_content.h and sector_sums.h
@@ -10,9 +10,10 @@
 //   superblock.h     the file that names a block known to be durable
 //
 // A block header holds the block's offset, the random nonce of its segment, and the checksum of the previous block's
-// header. So a block is valid only in the place for which it was written. The header also says which earlier blocks
-// were durable when this block was submitted. If such an earlier block is invalid, recovery knows that the block was
-// damaged later, and is not a write that a crash interrupted (R29).
+// header. So a block is valid only in the place for which it was written.
+//
+// The header also says which earlier blocks were already durable when the write of this block began. If recovery finds
+// one of those blocks invalid, that block cannot be a write that a crash interrupted: it was damaged later (R29).
 #ifndef SCRIPTORIUM_BLOCK_H_
 #define SCRIPTORIUM_BLOCK_H_
 
@@ -56,8 +57,9 @@ struct BlockHeader {
   uint32_t record_count = 0;
   uint32_t content_crc = 0;
   uint32_t previous_crc = 0;  // Header checksum of the previous block; 0 for the first block of a journal.
-  // Number of this block's sectors whose new content happens to equal the file's old content. If recovery finds a
-  // higher number of sectors with the old content, a crash interrupted the write.
+  // Recovery takes a sector that still has the file's old content as a sign that a crash interrupted the write. But a
+  // sector's new content may equal its old content by coincidence. This field counts such sectors in the block, and
+  // recovery suspects an interrupted write only if it finds more.
   uint32_t same_sectors = 0;
   uint32_t header_crc = 0;
 };
@@ -75,7 +77,7 @@ enum class RecordType : uint8_t {
   kTruncatePrefix = 4,  // Drops the entries up to an index.
   kCommitHint = 5,      // Says up to which index entries are known to be committed.
   // Type 6 is reserved for snapshots.
-  kSeal = 7,         // Empty. Written after a pause, only so that its block's header shows earlier blocks as durable.
+  kSeal = 7,         // Empty. Written after a pause, so that a new block header says that earlier blocks are durable.
   kFooter = 8,       // Lists the records of a full segment (footer.h).
   kRelease = 9,      // Says that the segments below a number are no longer needed.
   kBase = 10,        // Repeats the state of a sublog at the start of a segment (base_record.h).

@@ -12,8 +12,9 @@ namespace {
 
 // Maximum size of a batch entry in the footer, in bytes: tag, sublog, term, first index, count, offset and length.
 constexpr size_t kMaxBatchEntryBytes = 1 + 3 * 8 + 3 * 5;
-constexpr size_t kMaxPrefixBytes = kMaxVarintBytes;  // Each footer record starts with a count of base records.
-// Maximum size of the entries in one footer block.
+// A footer is written as one or more records, each in its own block. The payload of such a record is a prefix, which
+// holds a count of base records, followed by a chunk of the footer's entries. These are the maximum sizes of the two.
+constexpr size_t kMaxPrefixBytes = kMaxVarintBytes;
 constexpr size_t kMaxChunkBytes = kMaxFooterBlockBytes - kMaxAlignment - kMaxPrefixBytes;
 // The first byte of a footer entry holds the record type in its low 4 bits and the kind of batch in its high 4 bits.
 constexpr int kKindShift = 4;

@@ -22,7 +22,7 @@ struct FooterEntry {
   RecordType type;
   uint64_t ordinal;
   uint64_t sublog;
-  BatchHeader batch;                 // If the record is a log batch, the header fields that the log index needs.
+  BatchHeader batch;                 // If the record is a log batch, the header fields that the footer stores.
   uint32_t offset;                   // If the record is a log batch, its position in the segment, in bytes.
   std::span<const uint8_t> payload;  // The complete payload. Set for all records except batches.
 };

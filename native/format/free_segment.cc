@@ -1,4 +1,5 @@
-// Turns a free segment file into the journal's next segment (free_segment.h).
+// Turns a free segment file into the journal's next segment. A file that was a segment before gets a table with a
+// checksum of each old sector, by which recovery recognizes sectors that were never overwritten (free_segment.h).
 #include "format/free_segment.h"
 
 #include <algorithm>
@@ -62,8 +63,9 @@ Status Recycle(File& file, uint64_t free_segment, SegmentHeader* header, PriorCo
   return status.ok() ? file.Sync() : status;
 }
 
-// Prepares a file that has never been a segment. Everything after the headers must read as zeros. If the file system
-// reports that range as a hole, which reads as zeros, only the headers are written. Otherwise zeros are written too.
+// Prepares a file that has never been a segment. Recovery recognizes its unwritten sectors by their zeros, so
+// everything after the headers must read as zeros. If the file system reports that range as a hole, only the headers
+// are written. Otherwise zeros are written too.
 Status UseNew(File& file, const SegmentHeader& header, const std::atomic<bool>* abandon) {
   const uint64_t front = RoundUp(2 * kSegmentHeaderBytes, header.alignment);
   const Hole hole = file.NextHole(front);

@@ -44,7 +44,8 @@ struct ExpectedIdentity {
   std::optional<Id128> storage_uuid;
 };
 
-// Returns UNSUPPORTED_FORMAT for every version but kFormatVersion.
+// Returns UNSUPPORTED_FORMAT unless `version` is kFormatVersion. kExtendedFormatVersion is valid only in an identity
+// file, so DecodeIdentity allows it separately.
 Status CheckFormatVersion(uint32_t version, const std::string& path);
 
 std::array<uint8_t, kIdentityBytes> EncodeIdentity(const Identity& identity);

@@ -103,8 +103,8 @@ void EncodeSegmentHeader(const SegmentHeader& header, uint8_t* to) {
 }
 
 Result<ReadSegmentHeader> LoadSegmentHeader(File& file, uint64_t number, const Identity& identity) {
-  // The file begins with two copies of the header. Read more than these, because the length of a direct read must be a
-  // multiple of the device's block size.
+  // Only the two copies of the header at the start of the file are needed. Read kMaxAlignment bytes anyway, because the
+  // length of a direct read must be a multiple of the device's block size.
   AlignedBuffer bytes(kMaxAlignment, kMaxAlignment);
   if (Status status = ReadFully(file, bytes.data(), bytes.size(), 0); !status.ok()) return status;
   ReadSegmentHeader result;
@@ -134,8 +134,8 @@ Result<ReadSegmentHeader> LoadSegmentHeader(File& file, uint64_t number, const I
 Result<PriorContent> LoadPriorContent(File& file, const SegmentHeader& header) {
   if (!header.used_before) return PriorContent();
   const uint64_t table_bytes = PriorTableBytes(header.segment_bytes);
-  // The table follows the two headers. Read from offset 0, because direct I/O must start at a multiple of the device's
-  // block size.
+  // The table of prior content has checksums of what the file held before it was reused. It follows the two copies of
+  // the header. Read from offset 0 anyway, because direct I/O must start at a multiple of the device's block size.
   AlignedBuffer bytes(2 * kSegmentHeaderBytes + table_bytes, kMaxAlignment);
   const uint64_t count = std::min<uint64_t>(bytes.size(), header.segment_bytes);
   if (Status status = ReadFully(file, bytes.data(), count, 0); !status.ok()) return status;

@@ -31,10 +31,11 @@ inline constexpr uint64_t kDefaultSegmentBytes = 64 << 20;
 inline constexpr uint64_t kMaxSegmentBytes = 1 << 30;
 // Minimum size of a segment, enough for headers at any alignment. The Node.js addon has a higher minimum.
 inline constexpr uint64_t kMinSegmentBytes = kMaxAlignment;
-// An embedded log starts with small segments. With a first segment of this size, its directory takes less than 1 MiB.
+// An embedded log starts with small segments, so that a new log takes less than 1 MiB. This is the size of the first.
 inline constexpr uint64_t kSmallSegmentBytes = 896 << 10;
-// Size of the segment after a small first segment. It must have room for the largest batch, and for the base records of
-// as many sublogs as can be created in the first segment. Each later segment doubles in size, up to the full size.
+// Size of the segment after a small first segment. Each later segment doubles in size, up to the full size. The second
+// segment must have room for the largest batch. It also begins with one base record for each sublog, so it must have
+// room for as many base records as there can be sublogs at the end of the first segment.
 inline constexpr uint64_t kSecondSegmentBytes = 8 << 20;
 
 // The name under which a file is written before it is renamed to its final name.

@@ -1,6 +1,7 @@
 // If a journal's newest segment is deleted, emptied or replaced by an old copy, the remaining files still look like a
-// complete log. The superblock reveals such a loss. It is a small file that names a block known to be durable, and
-// recovery refuses a journal that ends before that block (S18). Only offline repair ever lowers the block's number.
+// complete log. The superblock reveals such a loss. It is a small file with the sequence number of a block that is
+// known to be durable, and recovery refuses a journal that ends before that block (S18). Only offline repair ever
+// lowers that number.
 //
 // The superblock also holds a backup of the journal's identity. The file has two slots, which are written in turn, so
 // that one slot stays valid if a crash interrupts a write.
@@ -26,7 +27,7 @@ struct Superblock {
 };
 
 // Returns the newest valid slot, or nothing if the file is missing or invalid. Returns an error only if the process has
-// run out of a resource, such as file descriptors, because the file may then well exist and be valid.
+// run out of a resource, such as file descriptors. Such a failure says nothing about the file, which may well be valid.
 Result<std::optional<Superblock>> ReadSuperblock(FileSystem& files, const std::string& directory);
 // Durably records that all blocks up to `sequence` are durable. Call it only after those blocks are durable. Otherwise
 // recovery could report them as lost after a crash.

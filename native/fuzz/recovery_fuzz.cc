@@ -1,8 +1,8 @@
 // Fuzzes recovery. The input is a list of changes to a healthy journal directory of several segments. A change
 // overwrites, zeroes or copies a range of a file, truncates the file, or gives a block correct checksums again.
 //
-// InspectDirectory() must not modify the changed directory, and must agree with Journal::Open() on whether the
-// directory is usable.
+// InspectDirectory() must not modify the directory. If Journal::Open() refuses the directory, the inspection must
+// refuse it too.
 #include "fuzz/fuzz.h"
 #include "test/support/fixture.h"
 #include "tools/inspect.h"
@@ -86,8 +86,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (!journal.ok()) {
     REQUIRE(!inspection.verdict.ok());
   } else {
-    // InspectDirectory() reads every block, but Open() reads only the footer of a full segment. So the inspection may
-    // find damage that Open() misses.
+    // InspectDirectory() reads every block, but Open() may read only the footer of a full segment. `footers` counts
+    // those segments. Only if there are any may the inspection refuse a directory that Open() accepts.
     REQUIRE(inspection.verdict.ok() || journal.value()->report().footers > 0);
     (void)Describe(*journal.value());
   }

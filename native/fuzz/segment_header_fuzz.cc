@@ -1,5 +1,6 @@
 // Fuzzes the decoder of the two header copies at the start of a segment file. Random bytes almost never have a valid
-// checksum, so the first byte of the input can request one: bit 0 for the first copy, and bit 1 for the second.
+// checksum, so the first byte of the input selects the copies that get a correct checksum: bit 0 selects the first
+// copy, and bit 1 the second.
 #include "format/segment.h"
 #include "fuzz/fuzz.h"
 #include "testing/file_fault.h"

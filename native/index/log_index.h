@@ -32,7 +32,7 @@ namespace scriptorium {
 
 // Maximum number of sublogs in a journal. There is a limit because each segment begins with the state of every sublog.
 inline constexpr size_t kMaxSublogs = 1 << 16;
-// Maximum total size of all sublogs' values (see Sublog::value()). The values are part of that state.
+// Maximum total size of all sublogs' values (see Sublog::value()). Each segment begins with these values, too.
 inline constexpr size_t kMaxAllValueBytes = 2 << 20;
 
 // The location of a batch on disk. The batch's last index is not stored: it is the next batch's first index minus 1.
@@ -54,7 +54,8 @@ struct DamagedRange {
   Position at;  // Place of the damaged batch; segment 0 if the batch is missing from the disk.
 };
 
-// The index of one sublog. A parameter `size_t at` is a position in batches().
+// The index of one sublog. In its methods, `size_t at` is a subscript of batches(), and `Position at` is a batch's
+// place on disk.
 class Sublog {
  public:
   // `use` counts how many bytes of each segment are still needed. It is optional and must outlive this object.
@@ -88,7 +89,7 @@ class Sublog {
   // Points the index to the copy of a batch at `at`. The copy replaces the original, or fills part of a hole.
   void ApplyMove(const BatchHeader& batch, Position at);
 
-  // Marks a batch as damaged. Returns false if it was already marked, or if it is no longer stored at position `at`.
+  // Marks a batch as damaged. Returns false if it was already marked, or if it is no longer stored on disk at `at`.
   // `content_crc` is the checksum that the batch's content had before the damage, if known.
   bool MarkDamaged(uint64_t first_index, Position at, std::optional<uint32_t> content_crc);
   // True if the batch is damaged, or missing from the disk.
@@ -110,10 +111,10 @@ class Sublog {
   // of the log start out as one hole.
   void Adopt(const SublogBase& base);
 
-  // Stores a commit index that a leader sent, without checking it. Code that uses this index must check it (R17).
+  // Stores a commit index that a leader sent, without checking it. Whoever reads commit_hint() must check it (R17).
   void ApplyCommitHint(IndexTerm hint) { commit_hint_ = hint; }
 
-  // Returns the position in batches() of the batch that contains `index`, which must be in (log_start, tail].
+  // Returns the subscript in batches() of the batch that holds the entry `index`, which must be in (log_start, tail].
   size_t Find(uint64_t index) const;
   // Returns the term of the entry at `index`, which must be in [log_start, tail].
   uint64_t TermAt(uint64_t index) const;
@@ -166,9 +167,9 @@ class Sublog {
 // The indexes of all sublogs of a journal.
 class LogIndex {
  public:
-  // Returns the log of a sublog, or an empty log if the sublog does not exist.
+  // Returns the sublog with the number `sublog`, or an empty one if it does not exist.
   const Sublog& Find(uint64_t sublog) const;
-  // Returns the log of a sublog, and creates the log if the sublog is new. Fails beyond kMaxSublogs sublogs.
+  // Returns the sublog with the number `sublog`, and creates it if it is new. Fails beyond kMaxSublogs sublogs.
   Result<Sublog*> Make(uint64_t sublog);
   // Checks a record read from disk, and updates the index. `block` is the position of the block that holds the record.
   Status Replay(const Record& record, Position block);

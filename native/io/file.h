@@ -39,8 +39,8 @@ class File {
   virtual Status Sync() = 0;
   // Reserves disk space for a new file, so that later writes can overwrite this space in place (in_place.h).
   virtual Status Allocate(uint64_t bytes) = 0;
-  // Prepares an existing file, whose length is the argument, so that overwriting it needs no new disk space. If this
-  // fails, the caller must create a new file instead.
+  // Prepares an existing file so that overwriting it needs no new disk space. The argument is the file's length. If
+  // this call fails, the caller must create a new file instead.
   virtual Status Reuse(uint64_t) { return Status(); }
   // Returns the first hole at or after the given offset. The result is an empty range if there is no hole, or if the
   // file system does not report holes.

@@ -129,9 +129,9 @@ class PosixFileSystemImplementation final : public FileSystem {
     }
     if (fstat(descriptor.number(), &info) != 0) return FromErrno(errno, "stat", path);
     if (!S_ISREG(info.st_mode)) return NotAFile(path);
-    // A write can still be in flight after this process has been killed. So take a shared lock on each file that is
-    // opened for direct writes. The kernel keeps the lock until all writes have finished, and the next process that
-    // opens the journal tests for the lock with BeingWritten().
+    // A direct write can still be in flight after this process has been killed. To make such a write detectable, take a
+    // shared lock on each file that is opened for direct writes. The kernel keeps the lock until all writes have
+    // finished. The next process that opens the journal tests for the lock with BeingWritten().
     while (direct && mode != OpenMode::kRead && flock(descriptor.number(), LOCK_SH) != 0) {
       if (errno != EINTR) return FromErrno(errno, "lock", path);
     }

@@ -10,8 +10,9 @@
 
 namespace scriptorium {
 
-// Returns a FileSystem that resolves paths under `path` through `directory`, an open descriptor of that directory. It
-// therefore keeps using the same directory even if that directory is renamed or replaced.
+// Returns a FileSystem that is tied to one directory. `path` is that directory's path, and `directory` is an open
+// descriptor of it. Files under `path` are reached through the descriptor, so the FileSystem keeps using the same
+// directory even if it is renamed or replaced.
 std::unique_ptr<FileSystem> PosixFileSystemWithin(int directory, const std::string& path);
 
 // A directory lock that also gives access to the files in the locked directory. Implements FileSystem::Within.

@@ -29,7 +29,8 @@ uint32_t FileSystemOf(int descriptor) {
   return fstatfs(descriptor, &info) == 0 ? static_cast<uint32_t>(info.f_type) : 0;
 }
 
-// Returns true if btrfs stores file data only once, without mirrors or parity. Returns false if the query fails.
+// Returns true if btrfs stores file data only once, without mirrors or parity. Only then is it safe to turn off
+// copy-on-write (see in_place.h). Returns false if the query fails.
 bool KeepsDataOnce(int descriptor) {
   alignas(8) std::array<uint8_t, sizeof(btrfs_ioctl_space_args) + kMaxSpaces * sizeof(btrfs_ioctl_space_info)> bytes{};
   Store<uint64_t>(bytes.data(), kMaxSpaces);

@@ -5,8 +5,8 @@
 //   - btrfs always copies, and writes about thirty extra pages for each durable page. Copy-on-write can be turned off
 //     for a file, but only while the file is empty.
 //
-// Turning off copy-on-write also turns off the checksums of btrfs. If btrfs keeps several copies of the data, it needs
-// these checksums to find the valid copy after a power cut. So copy-on-write stays on for such a file system.
+// One exception: on a btrfs that stores data redundantly (mirrors or parity), copy-on-write stays on. Turning it off
+// would also turn off the checksums, which btrfs needs to find the valid copy of the data after a power cut.
 #ifndef SCRIPTORIUM_IN_PLACE_H_
 #define SCRIPTORIUM_IN_PLACE_H_
 
@@ -18,8 +18,10 @@ namespace scriptorium {
 void AskForWritesInPlace(int descriptor);
 
 // Makes sure, if possible, that overwriting the first `bytes` bytes of an existing file needs no new disk space.
-// Returns 0 or an errno. ENOSPC means that the disk is full. EOPNOTSUPP means that btrfs uses copy-on-write for this
-// file, although it could be turned off for a new file. The caller should then replace the file.
+// Returns 0 on success, or else an errno:
+//   - ENOSPC: the disk is full.
+//   - EOPNOTSUPP: btrfs uses copy-on-write for this file, and it is too late to turn that off. The caller should
+//     replace the file with a new one, for which it can be turned off.
 int KeepInPlace(int descriptor, uint64_t bytes);
 
 }  // namespace scriptorium

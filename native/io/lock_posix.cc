@@ -1,7 +1,8 @@
 // Locks a journal directory with flock(2), so that only one journal uses it at a time.
 //
-// Two locks are taken. The first is on the directory itself, because a lock file could be deleted and created again
-// while it is locked. The second is on the file LOCK, because on NFS other hosts do not see locks on directories.
+// Two locks are taken: one on the directory itself, and one on the file LOCK in it. The file's lock alone is not
+// enough: if someone deleted the file, a second journal could create and lock a new one. The directory's lock alone is
+// not enough either: on NFS, other hosts do not see locks on directories.
 #include <fcntl.h>
 #include <sys/file.h>
 #include <sys/stat.h>
@@ -54,7 +55,8 @@ class PosixLock final : public LockedDirectory {
     // Some file systems cannot lock directories. There, the lock on the file LOCK is enough.
     if (errno != EWOULDBLOCK) return Status();
     const Descriptor file = OpenDescriptor(directory_.number(), name_, O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
-    // The file LOCK names the process that last locked it. Report that process only if the file is still locked.
+    // The directory is locked already, and the error should say by whom. The file LOCK holds the id of the process that
+    // last locked that file. The id may be stale, so use it only if the file is still locked.
     const bool is_file_locked = file.number() >= 0 && flock(file.number(), LOCK_SH | LOCK_NB) != 0;
     return LockedBy(FilePath(), is_file_locked ? OwnerIn(file) : "another process");
   }

@@ -122,13 +122,14 @@ void DescribeOverlay(int descriptor, const std::optional<Mount>& mount, Volume* 
   if (IsMemory(under)) {
     MarkVolatile(volume, "the overlay is backed by " + under + named + ", which keeps files only in memory");
   } else if (under.empty() || under == "overlay") {
-    // The upper directory is not visible to this process, as is usual in a container. The file was not found on a block
-    // device either, so assume that it is in memory.
+    // The upper directory is not visible to this process, as is usual in a container, so its file system is unknown.
+    // LiesOnDevice() has found no block device, so assume that the upper directory is in memory.
     MarkVolatile(volume, "the overlay does not appear to be backed by a disk" + named);
   }
 }
 
-// Returns the device number of the disk. btrfs reports a virtual number, so the mounted device is looked up instead.
+// Returns the device number of the mount's disk, as "major:minor". btrfs reports a virtual number with the major 0. In
+// that case the number comes from the device file that was mounted.
 std::string DeviceOf(const Mount& mount) {
   struct stat info {};
   if (!mount.device.starts_with("0:") || stat(mount.source.c_str(), &info) != 0 || !S_ISBLK(info.st_mode)) {
@@ -173,7 +174,7 @@ Result<Volume> DescribeVolume(const std::string& directory) {
   struct statfs info {};
   if (statfs(directory.c_str(), &info) != 0) return FromErrno(errno, "describe", directory);
   volume.file_system = FileSystemName(info.f_type);
-  // Recent kernels accept O_DIRECT on memory file systems, but there is no disk behind them.
+  // Rule out memory file systems first. On recent kernels they would pass the O_DIRECT test below, but have no disk.
   if (IsMemory(volume.file_system)) {
     MarkVolatile(&volume, volume.file_system + " keeps files only in memory");
     return volume;

@@ -45,9 +45,9 @@ struct Completion {
 class WriteQueue {
  public:
   virtual ~WriteQueue() = default;
-  // Starts a write. `tag` identifies the write in its completion, which also reports any error. Offsets and lengths in
-  // this file are multiples of `alignment`. The caller must not have more writes in flight than the queue depth that
-  // was given when the queue was opened.
+  // Starts a write. `tag` identifies the write in its completion, which also reports any error. `offset` and `bytes`
+  // must be multiples of `alignment`. The caller must not have more writes in flight than the queue depth that was
+  // given when the queue was opened.
   virtual void Submit(File& file, const uint8_t* from, size_t bytes, uint64_t offset, size_t alignment,
                       uint64_t tag) = 0;
   // Like Submit(), but may then sleep for up to `micros` microseconds, until any write completes. Submitting and

@@ -90,9 +90,9 @@ Result<std::unique_ptr<Journal>> Journal::Open(FileSystem& outside, const OpenOp
   return journal;
 }
 
-// Starts the background threads of a recovered journal. `segment` is the segment in which writing continues. If it is
-// missing, it is created now, so that a full disk is reported here and not at the first append. `is_small` is true if
-// `segment` is the journal's first segment, and is smaller than a full-sized segment.
+// Starts the background threads of a recovered journal. `segment` is the segment in which writing continues. If its
+// file does not exist yet, the file is created now, so that a full disk is reported here and not at the first append.
+// `is_small` is true if `segment` is the journal's first segment, and is smaller than a full-sized segment.
 Status Journal::Begin(const OpenOptions& options, uint32_t segment, bool is_small) {
   if (Status status = SaveDurableSequence(commit_->last_data_sequence()); !status.ok()) return status;
   if (Status status = segments_->Start(); !status.ok()) return status;
@@ -101,8 +101,8 @@ Status Journal::Begin(const OpenOptions& options, uint32_t segment, bool is_smal
     if (Status status = scrubber_.Start(options.scrub_bytes_per_second); !status.ok()) return status;
   }
   // Write a block now, without waiting for the first append, in two cases:
-  // - The recovered blocks have no seal. The new block's header says that they are durable, so that a later recovery
-  //   cannot drop them as torn.
+  // - The recovered blocks are not followed by a seal, so nothing on disk shows that the last ones are durable. The new
+  //   block's header will show this, so that a later recovery cannot drop them as torn.
   // - The first segment is small. If the first record is too large for it, the journal must finish that segment and
   //   move on to the next one, and only a segment that has a block can be finished.
   if ((!NothingToSeal() || is_small) && segments_->Exists(segment)) {
@@ -138,8 +138,8 @@ Journal::Journal(FileSystem& files, const OpenOptions& options, Identity identit
       superblock_sequence_(recovered.superblock_sequence),
       segments_with_base_(recovered.based.begin(), recovered.based.end()),
       released_(recovered.released) {
-  // To drive the writes itself, the journal's user needs a descriptor that signals completed writes. If the queue has
-  // no such descriptor, the journal's own thread drives them.
+  // With kCaller, the journal's user submits blocks and handles completed writes, by calling Drive(). For that it needs
+  // a file descriptor that signals completed writes. If the queue has none, the journal's own thread does this work.
   if (driven_by_ == DrivenBy::kCaller && queue.queue->event_descriptor() < 0) driven_by_ = DrivenBy::kThread;
   if (driven_by_ == DrivenBy::kThread) blocks_in_flight_ = 1;
   segments_ = std::make_unique<SegmentStore>(
@@ -176,7 +176,8 @@ Result<uint64_t> Journal::Take(RecordType type, uint64_t sublog, std::span<const
   Result<GroupCommit::Appended> appended = commit_->Append(type, sublog, payload);
   if (!appended.ok()) return appended.status();
   apply(*log.value(), appended.value().payload);
-  // A new segment begins with the state of all sublogs. So if this record began one, older segments may be unneeded.
+  // Release old segments if this record may have made them unneeded. A truncation does so by dropping batches. The
+  // first record of a new segment does so because that segment begins with a copy of the state of all sublogs.
   const bool begun = segments_with_base_.insert(appended.value().payload.segment).second;
   if (begun || type == RecordType::kTruncatePrefix || type == RecordType::kTruncateSuffix) ReleaseDead();
   return appended.value().write_sequence;

@@ -61,13 +61,14 @@ struct OpenOptions {
   size_t max_pending_bytes = 64 << 20;  // Batches are refused with OVERLOADED while this many bytes wait for the disk.
   bool allow_buffered = false;          // Accepts a file system without direct I/O, or a volatile one such as tmpfs.
   std::optional<WriteMode> write_mode;  // If empty, the journal uses the best write mode that works.
-  uint32_t blocks_in_flight = 4;        // Maximum number of concurrent block writes. Only io_uring can do more than 1.
+  // Maximum number of concurrent block writes. More than 1 needs io_uring, and a `driven_by` other than kThread.
+  uint32_t blocks_in_flight = 4;
   std::shared_ptr<const BatchingPolicy> batching = std::make_shared<ImmediateBatching>();
   size_t window_bytes = 8 << 20;        // Maximum size in bytes of the recent blocks that stay in memory for reads.
   uint32_t max_free_segments = 6;       // Maximum number of unneeded segment files to keep for reuse.
   uint64_t scrub_bytes_per_second = 0;  // Read rate of the background scrubber, which looks for damage; 0 disables it.
-  // Which thread submits blocks (write/group_commit.h). kCaller falls back to kThread if the write mode cannot signal
-  // completed writes.
+  // Which thread submits blocks (write/group_commit.h). With kCaller, the journal's user waits on event_descriptor()
+  // for completed writes. If the write mode has no such descriptor, the journal uses kThread instead.
   DrivenBy driven_by = DrivenBy::kThread;
 };
 
@@ -128,12 +129,14 @@ class Journal {
   // Appends batches that are adjacent in memory and already have checksums, which are verified. Appends nothing unless
   // there is room for the batches plus `headroom_bytes`.
   Result<uint64_t> AppendAll(std::span<const uint8_t> batches, size_t headroom_bytes);
-  // Returns OK if `batches` batches of `bytes` bytes in total can be appended now. The next append of this size then
-  // succeeds even if the disk becomes full. With 0 batches, checks the space for terms, votes and truncations.
+  // Checks for space before an append. Returns OK if there is room for `batches` batches with a total size of `bytes`.
+  // The next append of this size then succeeds even if the disk becomes full. If `batches` is 0, checks instead that
+  // there is room for a few small records, such as votes and truncations.
   Status Admit(size_t batches, size_t bytes);
   // Stores the term and vote of a sublog.
   Result<uint64_t> SaveHardState(uint64_t sublog, const HardState& state);
-  // Removes the entries from `from_index` on. `from_index` must be the first index of a batch, or follow the tail.
+  // Removes the entries from `from_index` on. `from_index` must be the first index of a batch, or the log's last
+  // index + 1.
   Result<uint64_t> TruncateSuffix(uint64_t sublog, uint64_t from_index);
   // Removes the entries up to and including `start`.
   Result<uint64_t> TruncatePrefix(uint64_t sublog, IndexTerm start);
@@ -163,8 +166,8 @@ class Journal {
 
   // Deletes, in the background, the segment files that are kept for reuse. Call this when other data needs their space.
   void GiveUpFreeSegments() { segments_->GiveUpFreeSegments(); }
-  // Makes compaction more eager for the segments that are already full. Compaction then empties them whenever it frees
-  // more bytes than it copies. Normally it must free four times as many.
+  // Makes compaction free more space. Normally, compaction empties old segments only if that frees more than four times
+  // as many bytes as it copies. For the segments that are full at the time of this call, the factor becomes 1.
   void Reclaim();
 
   // Checks the next few batches for damage (see Scrubber::Step()). Call this only if no scrubber thread runs.
@@ -179,10 +182,11 @@ class Journal {
   }
   std::vector<uint64_t> Sublogs() const;
 
-  // Changes the options of the same names (see OpenOptions) for future blocks. `blocks_in_flight` must be from 1 to
-  // kMaxBlocksInFlight. This method must not run concurrently with stats(), so call both from one thread.
+  // Changes OpenOptions::max_block_bytes and OpenOptions::blocks_in_flight for future blocks. `blocks_in_flight` must
+  // be from 1 to kMaxBlocksInFlight. This method must not run concurrently with stats(), so call both from one thread.
   void LimitBlocks(size_t max_block_bytes, uint32_t blocks_in_flight);
-  // Starts block writes and handles completed ones, if the journal has no thread for this (see GroupCommit::Drive).
+  // Starts block writes and handles completed ones. Call this unless `driven_by` is kThread. Returns false if there was
+  // nothing to do. GroupCommit::Drive() explains the parameters.
   bool Drive(bool wait, bool is_idle = false);
   // Returns a descriptor that is readable when the caller must call Drive(), or -1 if there is none.
   int event_descriptor() const { return driven_by_ == DrivenBy::kCaller ? commit_->event_descriptor() : -1; }
@@ -191,7 +195,8 @@ class Journal {
 
   const Identity& identity() const { return identity_; }
   const RecoveryReport& report() const { return report_; }
-  // Returns an error with the cause while a lack of disk space, descriptors or memory prevents disk writes.
+  // Returns an error with the cause while a lack of disk space, descriptors or memory prevents disk writes, whether or
+  // not a record is waiting to be written.
   Status space() const;
   // Returns NO_SPACE with the cause while appended records wait for disk space.
   Status blocked_on_space() const { return commit_->blocked_on_space(); }
@@ -206,8 +211,8 @@ class Journal {
   Status Begin(const OpenOptions& options, uint32_t segment, bool is_small);
   bool SaveBegunSequence();
   Status SaveDurableSequence(uint64_t sequence);
-  // True if recovery found no block, or found a seal at the end: an empty record that shows that all earlier blocks
-  // were durable. A journal writes a seal when it becomes idle and when it is closed.
+  // A seal is an empty record that shows that all earlier blocks were durable. A journal writes one when it becomes
+  // idle and when it is closed. Returns true if recovery found a seal at the end, or found no block at all.
   bool NothingToSeal() const { return report_.sealed || report_.blocks == 0; }
   Status AdmitBatches(size_t batches, size_t bytes);
   Result<uint64_t> AppendEach(std::span<const BatchHeader> headers, std::span<const uint8_t> batches);
@@ -254,15 +259,15 @@ class Journal {
   std::unique_ptr<DirectoryLock> lock_;
   RecoveryReport report_;
   JournalListener& listener_;
-  // Held from the space check for some batches until the last of them is appended, so that no other thread takes their
-  // space.
+  // A thread holds this mutex from its check that there is space for its batches until it has appended the last of
+  // them. This keeps other threads from taking that space.
   std::mutex admission_mutex_;
   mutable std::mutex mutex_;  // Guards index_. Held during each append, so that index_ gets the records in disk order.
   LogIndex index_;
-  std::optional<uint64_t>
-      superblock_sequence_;  // Sequence of the last block that is durable according to the superblock.
-  std::set<uint64_t>
-      segments_with_base_;        // Segments that begin with the state of all sublogs. Recovery can start in these.
+  // Number of the last block that is durable according to the superblock. This is not a write sequence number.
+  std::optional<uint64_t> superblock_sequence_;
+  // Segments that begin with the state of all sublogs. Recovery can start in these.
+  std::set<uint64_t> segments_with_base_;
   uint64_t released_;             // Segments below this number are no longer needed.
   uint32_t reclaim_below_ = 0;    // Compaction is more eager for segments below this number (see Reclaim()).
   std::deque<MovedBatch> moves_;  // Moves whose new copies the index does not point to yet, oldest first.
@@ -277,8 +282,9 @@ inline constexpr char kIdentityName[] = "IDENTITY";
 inline constexpr char kFormattingName[] = "FORMATTING";
 inline constexpr char kLockName[] = "LOCK";
 
-// Tests the disk that holds `directory` by opening the file LOCK there. Lock the directory first, which creates LOCK.
-// Unless `allow_buffered` is true, returns NO_DIRECT_IO if direct I/O fails or the file system is volatile, like tmpfs.
+// Returns the properties of the file system that holds `directory`. Finding them out opens the file LOCK, so lock the
+// directory first, which creates that file. Unless `allow_buffered` is true, returns NO_DIRECT_IO if direct I/O fails
+// or the file system is volatile, like tmpfs.
 Result<Volume> ChooseVolume(FileSystem& files, const std::string& directory, bool allow_buffered);
 // Reads the identity of a formatted directory. If the file IDENTITY is lost, reads the copy in the superblock.
 Result<LoadedIdentity> LoadIdentity(FileSystem& files, const std::string& directory);

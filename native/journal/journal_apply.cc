@@ -1,6 +1,6 @@
-// Implements Journal::Apply(), which makes several changes atomically. Their records share one block, and recovery
-// keeps a block either whole or not at all. Nothing else links the records, so compaction and the release of segments
-// treat them like any other records.
+// Implements Journal::Apply(), which makes several changes atomically. It writes the records of all changes into one
+// journal block, and recovery keeps either all of a block or none of it. After that write the records are independent:
+// journal compaction and the freeing of segments treat them like any other records.
 #include "base/assert.h"
 #include "journal/journal.h"
 
@@ -32,8 +32,9 @@ Result<BatchHeader> FinishBatchOf(const Change& change) {
   return Status(Code::kBadBatch, "batch refused: a change must contain exactly one batch, of the change's own sublog");
 }
 
-// Encodes changes as records. The batch comes last, because the index needs the batch's position on disk, and
-// GroupCommit::AppendTogether() returns only the position of the last record.
+// Encodes changes as journal records. At most one change has a batch, and its record comes last. The reason is that the
+// journal's in-memory index needs the batch's position on disk, and GroupCommit::AppendTogether() returns only the
+// position of the last record.
 class ChangeRecords {
  public:
   explicit ChangeRecords(std::span<const Change> changes) {

@@ -20,8 +20,8 @@ constexpr size_t kMaxMovedBytes = 1 << 20;
 constexpr int64_t kWorthWhile = 4;
 // Maximum length of the list of batches that compaction will move. The limit keeps the list at a few megabytes.
 constexpr size_t kMaxLiveBatches = 1 << 16;
-// Compaction releases the journal's mutex regularly, so that appends can run: after it has scanned kMaxScanned batches,
-// and after it has pointed the index to the new copies of kMaxSettled batches.
+// Compaction releases the journal's mutex regularly, so that appends can run. In one hold of the mutex, it scans at
+// most kMaxScanned batches, or points the index to the new copies of at most kMaxSettled batches.
 constexpr size_t kMaxScanned = 1 << 15;
 constexpr size_t kMaxSettled = 1 << 10;
 // How long compaction sleeps between two parts of a scan, so that waiting threads get the mutex.
@@ -40,7 +40,8 @@ bool Journal::Compact() {
     if (SettleMoves()) return true;
     if (!moves_.empty()) return false;
   }
-  // On a full disk, empty only the oldest segment: one free segment is enough to continue.
+  // On a full disk, drop the list, which may span many segments. FindLiveBatches() then lists only the batches of the
+  // oldest segment, because one free segment is enough to continue.
   if (!segments_->space().ok()) live_batches_.clear();
   if (live_batches_.empty()) FindLiveBatches();
   if (live_batches_.empty()) return false;
@@ -49,7 +50,8 @@ bool Journal::Compact() {
   SCRIPTORIUM_ASSERT(!damaged || plan.pieces.size() == 1, "a damaged batch is moved by itself");
   std::vector<uint8_t> bytes(plan.bytes);
   const Status read = damaged ? ReadDamaged(plan.pieces[0], bytes.data()) : ReadLocations(plan, bytes.data());
-  // After kCorrupt, the read has marked the damaged batch in the index. Return true, so that the next step moves it.
+  // A read that fails with kCorrupt has marked the damaged batch in the index. Return true in that case, so that the
+  // next step moves the batch as a damaged one.
   if (!read.ok()) return read.code() == Code::kCorrupt;
   size_t offset = 0;
   for (const ReadPlan::Piece& piece : plan.pieces) {
@@ -86,8 +88,9 @@ bool Journal::SettleMoves() {
   return settled > 0;
 }
 
-// Chooses how far to compact. Returns the last segment that compaction should empty for the largest gain in disk space.
-// Returns 0 if no choice frees enough space to justify the copying. The caller must hold the mutex.
+// Chooses how far to compact, and returns the number of the last segment to empty. The choice maximizes the gain: the
+// bytes freed, minus kWorthWhile times the bytes copied. (After Reclaim(), the factor is 1.) Returns 0 if no choice has
+// a positive gain. The caller must hold the mutex.
 uint32_t Journal::FindWorthwhile() const {
   const auto& live = index_.use().live_bytes();
   const uint32_t newest = commit_->durable_end().segment;
@@ -103,7 +106,7 @@ uint32_t Journal::FindWorthwhile() const {
   for (auto at = live.begin(); at != live.end() && at->first < newest;) {
     const uint32_t segment = at->first;
     wanted += static_cast<int64_t>(at->second);
-    // Segments are deleted oldest first. So emptying `segment` also frees the segments without live batches behind it.
+    // Emptying all segments up to `segment` also frees the newer segments before `next`, which have no live batches.
     const uint32_t next = ++at == live.end() ? newest : std::min(at->first, newest);
     for (; counted + 1 < next; ++counted) freed += static_cast<int64_t>(segments_->SizeOf(counted)) - base_bytes;
     const int64_t gain = freed - (segment < reclaim_below_ ? 1 : kWorthWhile) * wanted;
@@ -133,9 +136,9 @@ void Journal::FindLiveBatches() {
     live_batches_.erase(live_batches_.begin(), live_batches_.end() - kMaxLiveBatches);
 }
 
-// Adds the batches that are stored in segments up to `last` to `live_batches_`. The scan starts at entry `*index` of
-// `*sublog`. Returns true if the scan stopped early to release the mutex. `*sublog` and `*index` then say where to
-// continue, and the caller must call this function again.
+// Adds the batches that are stored in segments up to `last` to `live_batches_`. The scan starts at the log entry
+// `*index` of the sublog `*sublog`. Returns true if the scan stopped early to release the mutex. The caller must then
+// call this function again, with `*sublog` and `*index` as this call has left them.
 bool Journal::ScanForLiveBatches(uint32_t last, uint64_t* sublog, uint64_t* index) {
   std::lock_guard lock(mutex_);
   size_t scanned = 0;
@@ -186,8 +189,9 @@ bool Journal::Move(const ReadPlan::Piece& piece, std::span<uint8_t> bytes, bool 
   std::lock_guard lock(mutex_);
   const Position from{piece.segment, piece.offset};
   if (!IsStoredAt(piece.sublog, piece.first_index, from)) return true;
-  // A truncation may have removed the last entries of this batch. The truncation's record will be deleted with the old
-  // segments, which would bring those entries back. So the header of the new copy counts only the remaining entries.
+  // A truncation may have removed the last entries of this batch, although their bytes are still in it. The record of
+  // that truncation will be deleted with the old segments, and recovery would then find the entries again in the new
+  // copy. So lower the count in the copy's header to the number of entries that remain.
   LimitCount(bytes.data(), index_.Find(piece.sublog).Recall(piece.sublog, piece.first_index).count);
   Result<BatchHeader> batch = ParseBatchHeader(bytes);
   if (!batch.ok() || !index_.Find(piece.sublog).CheckMove(batch.value()).ok()) return false;

@@ -59,8 +59,8 @@ Status WriteGenesis(FileSystem& files, const FormatOptions& options, const Ident
     if (Result<GroupCommit::Appended> appended = commit.Append(type, sublog, payload); !appended.ok()) {
       return appended.status();
     }
-    // Update `index` only after Append(). If Append() begins a segment, it stores the state of `index` there, and that
-    // state must not include this record yet.
+    // Update `index` only after Append(). If Append() begins a segment, it first writes base records, which it takes
+    // from `index`. They must describe the logs as they were before this record.
     const Record record{type, sublog, 0, payload, 0};
     if (Status status = index.Replay(record, {}); !status.ok()) return status;
     commit.Drive(true);

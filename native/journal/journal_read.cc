@@ -1,5 +1,6 @@
-// Implements the reads of Journal. Batches that are near each other are read from disk with one large aligned request.
-// The checksums of every batch that comes from the disk are verified before the batch is returned.
+// Implements the reads of Journal. A read follows a ReadPlan (read_plan.h), which has one Piece for each batch to read.
+// Batches that are near each other are read from disk with one large aligned request. The checksums of every batch that
+// comes from the disk are verified before the batch is returned.
 #include <algorithm>
 
 #include "base/assert.h"
@@ -47,8 +48,9 @@ Status Journal::PlanAgain(ReadPlan* plan) const {
     const Sublog& log = index_.Find(piece.sublog);
     const uint64_t inside = std::max(piece.first_index, log.log_start().index + 1);
     const BatchEntry* entry = inside > log.tail().index ? nullptr : &log.batches()[log.Find(inside)];
-    // Only durable batches are planned, so a batch that is not durable is a new one that has replaced the planned
-    // batch. It must not be read: its place on disk may still hold old bytes, which would be mistaken for damage.
+    // After a truncation, a new batch may have the same index and size as the planned one. Only durable batches are
+    // planned, so an entry that is not durable is such a new batch. It must not be read: its place on disk may still
+    // hold old bytes, which would be mistaken for damage.
     if (entry == nullptr || entry->first_index != piece.first_index || entry->bytes != piece.bytes || entry->hole() ||
         Position{entry->segment, entry->offset} >= durable_end) {
       return Status(Code::kRangeGone, "index " + std::to_string(piece.first_index) + " is gone");
@@ -127,7 +129,8 @@ Status Journal::ReadAlone(const ReadPlan::Piece& piece, uint8_t* to) {
   return status;
 }
 
-// Like ReadAlone(), for a stub (see ReadPlan::Piece). Reads and checks the whole batch, but returns only its stub.
+// Like ReadAlone(), for a piece with `as_stub`. Reads and checks the whole batch, but returns only its stub, which is
+// the batch without its bulk content.
 Status Journal::ReadStubAlone(const ReadPlan::Piece& piece, uint8_t* to) {
   SCRIPTORIUM_ASSERT(piece.bytes >= kStubBytes, "a stub is read only from a batch that is at least as large");
   std::vector<uint8_t> whole(piece.bytes);
@@ -136,7 +139,8 @@ Status Journal::ReadStubAlone(const ReadPlan::Piece& piece, uint8_t* to) {
   return MakeStub({to, kStubBytes}) ? Status() : Status(Code::kCorrupt, "a stored bulk batch has no valid stub");
 }
 
-// Reads the bytes of a damaged batch and rebuilds its header in memory, so that compaction can move the batch.
+// Reads what is left of a damaged batch, so that compaction can move it to another segment. The stored header may be
+// damaged too, so the copy in `to` gets a new header, which is made from the index and marks the batch as lost.
 Status Journal::ReadDamaged(const ReadPlan::Piece& piece, uint8_t* to) {
   if (Result<PieceRead> read = ReadPiece(piece, to); !read.ok()) return read.status();
   const std::span<uint8_t> remains(to, piece.bytes);

@@ -6,8 +6,10 @@
 
 namespace scriptorium {
 
-// Appends a release record if old segments have become unneeded. The caller must hold the mutex. To find the oldest
-// segment to keep, it takes the oldest segment with a live batch, and goes back to the nearest one with base records.
+// Appends a release record if old segments have become unneeded. The caller must hold the mutex.
+//
+// The oldest segment to keep is the oldest one with a live batch, which is a batch that a sublog still needs. If that
+// segment has no base records, the oldest segment to keep is the nearest earlier one that has them.
 void Journal::ReleaseDead() {
   if (segments_with_base_.empty()) return;
   const auto& live = index_.use().live_bytes();

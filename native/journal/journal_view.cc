@@ -12,8 +12,8 @@ Result<std::shared_ptr<JournalView>> JournalView::Open(FileSystem& files, const 
   if (!loaded.ok()) return loaded.status();
   if (Status status = CheckIdentity(loaded.value().identity, expected, directory); !status.ok()) return status;
   std::shared_ptr<JournalView> view(new JournalView(files, directory, loaded.value().identity));
-  // Describe() tests direct I/O on the file LOCK. If that file is missing, no process is writing, and it is safe to
-  // read through the page cache.
+  // Describe() finds out whether direct I/O works by trying it on the file LOCK, and fails if that file is missing.
+  // Without LOCK no process is writing, so the view can ignore that failure and read through the page cache.
   const Result<Volume> volume = files.Describe(directory);
   if (volume.status().is_short()) return volume.status();
   view->options_.direct = volume.ok() && volume.value().direct;
@@ -46,7 +46,8 @@ Status JournalView::LoadOnce() {
   Result<Recovered> recovered = Recover(files_, directory_, identity_, options_);
   if (!recovered.ok()) return recovered.status();
   recovered_ = std::move(recovered.value());
-  // The writer may not have synced its last blocks yet, so sync them here. Earlier segments are already durable.
+  // A view must contain only durable records, but the writer may not have synced its last blocks yet. So sync the last
+  // segment here. Earlier segments are already durable.
   Result<std::unique_ptr<File>> last = files_.Open(PathOf(end().segment), OpenMode::kRead, options_.direct);
   const Status flushed = last.ok() ? last.value()->DataSync() : last.status();
   if (!flushed.ok() && flushed.code() != Code::kReadOnly) return flushed;

@@ -19,8 +19,8 @@ class JournalView {
 
   const LogIndex& index() const { return recovered_.index; }
   Position end() const { return recovered_.report.end; }
-  // Reads the planned batches into `to`. Returns RANGE_GONE if the writer has released one of their segments. After an
-  // error, do not use `to`.
+  // Reads the batches that `plan` lists into `to`. Returns RANGE_GONE if the writer has deleted or reused one of their
+  // segment files since the view was opened. After an error, do not use the content of `to`.
   Status Read(const ReadPlan& plan, uint8_t* to) const;
 
  private:

@@ -47,7 +47,8 @@ struct ReadSpan {
   uint32_t offset;  // Aligned offset of the request in the segment.
   size_t bytes;     // Aligned length of the request.
 };
-// Returns the request that reads piece number `at` and as many of the following pieces as is worthwhile.
+// Returns the request that reads piece number `at`. The request also covers the following pieces, as long as each lies
+// shortly after the previous one (kJoinGapBytes) and the request does not grow too large (kMaxSpanBytes).
 ReadSpan SpanFrom(const ReadPlan& plan, size_t at, uint32_t alignment);
 
 // Returns CORRUPT unless `bytes` are the batch that `piece` names.

@@ -63,7 +63,8 @@ size_t Scrubber::Step() {
       const size_t last = read.pieces.back().bytes;
       index_ = ParseBatchHeader(std::span(bytes_).last(last)).value().last_index() + 1;
     } else if (counters_.damaged == known) {
-      // The read failed, but not because of damage. Skip the remainder of this sublog until the next pass.
+      // The read failed without finding new damage, so skip the remainder of this sublog until the next pass. (New
+      // damage needs no handling here: the read marks the damaged batch, and FindNext skips marked batches.)
       NextSublog();
     }
     counters_.scrubbed_bytes += read.bytes;
@@ -105,7 +106,8 @@ void Scrubber::Run() {
       if (!Wait(kBetweenPasses)) return;
       continue;
     }
-    // Pause to keep to the configured rate. If the journal wrote during the pause, pause again, up to kMaxYields times.
+    // Pause so that reading stays within the configured rate. If the journal wrote a block during the pause, pause
+    // again to leave the disk to the appends. There are at most kMaxYields such extra pauses.
     for (int yields = 0; yields <= kMaxYields; ++yields) {
       const uint64_t blocks = counters_.blocks;
       const size_t paid_for = yields == 0 ? bytes : disk_bytes_;

@@ -33,7 +33,8 @@ class Scrubber {
 
   // Maximum number of bytes per read, including the gaps between batches. Reads are short so as not to delay appends.
   static constexpr size_t kStepBytes = 256 << 10;
-  // The scrubber pauses after each read, and again if the journal wrote during the pause. This limits the extra pauses.
+  // The scrubber pauses after each read. If the journal wrote during that pause, the scrubber yields by pausing again.
+  // This is the maximum number of such extra pauses between two reads.
   static constexpr int kMaxYields = 3;
   static constexpr std::chrono::seconds kBetweenPasses{1};
 

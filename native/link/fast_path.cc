@@ -28,7 +28,8 @@ constexpr size_t kMaxSyncSamples = 1 << 14;
 uint64_t Load48(const uint8_t* from) { return Load<uint32_t>(from) | uint64_t{Load<uint16_t>(from + 4)} << 32; }
 
 // A session header marks the first entry of one client call, which can span several entries. Returns the number of
-// entries in that call, or 0 if the header's fields are invalid.
+// entries in that call, or 0 if the header is invalid. This is a port of countInCall() in session-header.ts, which
+// explains the offsets and the checks.
 uint32_t CountInCall(const uint8_t* header) {
   const uint32_t count = Load<uint32_t>(header + 20);
   return Load48(header + 10) > Load<uint32_t>(header + 16) && (count == 1 || Load48(header) > 0) ? count : 0;
@@ -109,9 +110,9 @@ bool FastPath::IsContinuation(std::span<const uint8_t> frame) const {
   if (number_at(layout::kTerm) != state_.term) return false;
   if (!std::equal(state_.incarnation.begin(), state_.incarnation.end(), &frame[layout::kIncarnation])) return false;
   if (number_at(kPrevIndex) != state_.tail || number_at(kPrevTerm) != state_.term) return false;
-  // Each reply promises the leader a lease. The core must honour all these leases, but Report() describes only the last
-  // append. The last lease is sure to end latest only if all leases have the same length. So an append that asks for a
-  // different length is left to the core.
+  // Each reply promises the leader a lease. After the grant, the core must honour the lease that ends last, but
+  // Report() tells it only about the last append. If all leases have the same length, the last append's lease is also
+  // the one that ends last. So an append that asks for a different length is left to the core.
   if (std::min<uint64_t>(Load<uint32_t>(&frame[kLease]), state_.max_lease_millis) != state_.lease_millis) return false;
   return number_at(kCommit) <= kMaxInteger && number_at(kRound) <= kMaxInteger && frame[kEcho] <= 1;
 }

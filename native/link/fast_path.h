@@ -7,7 +7,7 @@
 // and updates its state with the progress that FastPath has made.
 //
 // For each frame, FastPath either does exactly what the core would do, or refuses the frame and changes nothing.
-// FastPath has no clock, thread or I/O of its own, so the simulator runs it too. Some other files call it "the rule".
+// FastPath has no clock, thread or I/O of its own, so the simulator runs it too.
 //
 // This is the main file of native/link, which handles the connections between servers:
 //   fast_path_thread.h  runs FastPath on a thread, with a real connection and journal
@@ -33,8 +33,9 @@ class FastPath {
     uint64_t write_sequence;
     uint64_t tail;
   };
-  // The core's state at the start of a grant. All entries from index `durable` on must have the term `term` and match
-  // the leader's log. The same must hold for the entry at index `commit`.
+  // The core's state at the start of a grant. FastPath does not know the terms of single entries, and uses `term` for
+  // every index that it reports or saves. So the entry at `commit`, and all entries from `durable` on, must have that
+  // term and match the leader's log.
   struct Grant {
     uint64_t term;
     std::array<uint8_t, 16> incarnation;  // Identifies the leader's process.
@@ -42,7 +43,7 @@ class FastPath {
     uint64_t durable;                     // Last index that is durable.
     uint64_t acknowledged;                // Highest index that the scribe has reported to the leader as durable.
     uint64_t commit;
-    uint64_t round;                 // The leader's latest round of confirming reads. Replies repeat this number.
+    uint64_t round;                 // The leader's latest round number, which replies repeat to confirm reads.
     uint64_t fsync_micros;          // How long the last sync took. Replies report it to the leader.
     uint64_t lease_millis;          // Length of the lease that each reply promises to the leader.
     uint64_t max_lease_millis;      // The scribe shortens longer leases to this length.
@@ -53,9 +54,9 @@ class FastPath {
   struct LeaderContact {
     uint64_t commit;
     uint32_t leader_timeout_millis;
-    double silent_millis;  // Time from that append until the report.
+    double silent_millis;  // Time from that append until the call of Report().
   };
-  // What has happened since the last report. A field with the same name as in Grant holds the current value.
+  // The result of Report(): what has happened since its last call. Fields that Grant also has hold the current value.
   struct Progress {
     std::vector<Write> writes;  // New records: the last one that is durable, and all that are not durable yet.
     uint64_t durable_write_sequence;
@@ -84,8 +85,8 @@ class FastPath {
   // Extends the grant until the time `until_millis`, after which every frame is refused. Before that time, an append is
   // refused unless the journal has room for its batches plus `headroom_bytes`.
   void Renew(double until_millis, uint64_t headroom_bytes);
-  // Handles `frame` if it comes from the leader named in the grant, and is a heartbeat or an append that continues the
-  // log with commands. Otherwise changes nothing and returns false, and the core must handle the frame.
+  // Handles `frame` and returns true, if the frame comes from the grant's leader and is either a heartbeat or an append
+  // that continues the log with commands. Otherwise changes nothing and returns false: the core must handle the frame.
   bool Take(std::span<const uint8_t> frame, double now_millis);
   // Call this when all records up to `write_sequence` are durable. Acknowledges their entries to the leader.
   // `fsync_micros` is how long the last block's write took.

@@ -1,4 +1,5 @@
-// Implements FastPathThread (fast_path_thread.h). Run() is the thread's loop.
+// Implements FastPathThread (fast_path_thread.h). Run() is the thread's loop. `rule_` is the FastPath of the current
+// grant, and is empty while there is no grant.
 #include "link/fast_path_thread.h"
 
 #include <poll.h>
@@ -11,8 +12,9 @@
 namespace scriptorium {
 namespace {
 
-// If a message takes longer than this to arrive, the link is handed back to the event loop. Unlike this thread, the
-// event loop counts parts of a message as heartbeats, so that a slow transfer does not look like a dead leader.
+// If a message is still incomplete this long after it began to arrive, the link is handed back to the event loop.
+// Unlike this thread, the event loop counts each part of a message as a heartbeat, so that a slow transfer does not
+// look like a dead leader.
 constexpr int kMaxPartialMillis = 30;
 
 uint64_t WriteSequenceOrZero(const Result<uint64_t>& write_sequence) {
@@ -40,7 +42,8 @@ Status FastPathThread::Grant(Journal& journal, std::shared_ptr<Connection> link,
     partial_since_millis_.reset();
     rule_.emplace(grant, static_cast<FastPath::Effects&>(*this));
     rule_->Renew(BootMillis() + valid_millis, headroom_bytes);
-    // The grant lists the records that the core believes are not yet durable. Some may be durable by now.
+    // The grant lists the records that the core believes are not yet durable. Some may have become durable since, and
+    // the journal will not report them again. So tell the new FastPath about them here.
     rule_->Durable(durable_write_sequence_, journal.last_durable_micros());
   }
   Wake();

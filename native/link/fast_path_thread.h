@@ -1,11 +1,14 @@
 // Runs a scribe's fast path (fast_path.h) on its own thread. The thread reads appends from the leader's connection,
 // called the link, writes them to the journal and replies, all without Node's event loop. The event loop owns the link,
-// and lends it to this thread from Grant() to Revoke(). At the first frame that FastPath refuses, the thread stops
-// reading and hands the link back. The refused frame stays in the link's reader, so no frame is lost or reordered.
+// and lends it to this thread from Grant() to Revoke(). That period is called a grant. At the first frame that FastPath
+// refuses, the thread stops reading and hands the link back. The refused frame stays in the link's input buffer for the
+// event loop to read, so no frame is lost or reordered.
 //
-// One mutex guards the grant. It is never held while a disk write is submitted or awaited. So a stalled disk does not
-// delay Revoke(), which the scribe must call before it can vote. Locks are taken in this order: GroupCommit's disk
-// mutex, then this mutex, then either the journal's mutexes for appending or the connection's mutex.
+// `mutex_` guards the state of the grant. It is never held while a disk write is submitted or awaited. So a stalled
+// disk does not delay Revoke(), which the scribe must call before it can vote. Locks are taken in this order:
+//   1. GroupCommit's disk mutex
+//   2. `mutex_`
+//   3. either the journal's mutexes for appending, or the connection's mutex
 #ifndef SCRIPTORIUM_FAST_PATH_THREAD_H_
 #define SCRIPTORIUM_FAST_PATH_THREAD_H_
 
@@ -36,19 +39,20 @@ class FastPathThread final : private FastPath::Effects {
   // Only the owner of the link may call the next four methods.
 
   // Starts a grant that expires after `valid_millis`. Until Revoke(), the caller must not receive from the link or
-  // change the cluster's log. The first call starts the thread. Returns RESOURCE_EXHAUSTED if the thread cannot be
-  // started, and CLOSED if the journal has failed.
+  // change the log in `journal`. The thread refuses an append that would leave less than `headroom_bytes` of room in
+  // the journal. The first call starts the thread. Returns RESOURCE_EXHAUSTED if the thread cannot be started, and
+  // CLOSED if the journal has failed.
   Status Grant(Journal& journal, std::shared_ptr<Connection> link, const FastPath::Grant& grant, double valid_millis,
                uint64_t headroom_bytes);
-  // Extends the grant to `valid_millis` from now, and returns the progress since the last report.
+  // Extends the grant to `valid_millis` from now. Returns the progress since the last call of Grant() or Renew().
   FastPath::Progress Renew(double valid_millis, uint64_t headroom_bytes);
   // Ends the grant. After this returns, the thread neither appends nor replies.
   Revoked Revoke();
   // Ends the thread. Close the journal first, because the kernel may cancel the writes of a thread that ends.
   void Stop();
 
-  // The journal's listener calls these two methods when records have become durable, and when the journal has failed.
-  // OnDurable() returns false if there is no grant.
+  // The journal's listener calls OnDurable() when records have become durable, and OnFailure() when the journal has
+  // failed. OnDurable() returns false if there is no grant.
   bool OnDurable(uint64_t write_sequence);
   void OnFailure();
 

@@ -1,7 +1,9 @@
-// Saves a leader from handling every `appendReply` message from the scribes in JavaScript. A reply that only reports a
-// higher durable index cannot commit anything until a quorum of scribes has reached that index. So the leader's addon
-// (addon/addon_links.cc) holds such a reply back, in one HeldReply for each scribe's connection. A newer reply replaces
-// the held reply. To the protocol, this looks like a delayed or lost message, which it tolerates (R15).
+// Saves a leader's JavaScript from being called separately for each `appendReply` message of each scribe.
+//
+// A reply that only reports a higher durable index cannot commit anything until a quorum of scribes has reached that
+// index. So the leader's addon (addon/addon_links.cc) holds such a reply back until a quorum has replied, or a short
+// timeout expires. Each scribe's connection has one HeldReply, in which a newer reply replaces the held reply. To the
+// protocol, this looks like a delayed or lost message, which it tolerates (R15).
 #ifndef SCRIPTORIUM_HELD_REPLY_H_
 #define SCRIPTORIUM_HELD_REPLY_H_
 
@@ -15,8 +17,9 @@ namespace scriptorium {
 
 class HeldReply {
  public:
-  // Holds `frame` back and returns true if it repeats the previous reply with a higher durable index. The reported sync
-  // duration may differ too. For any other frame, returns false, and the caller must deliver the frame.
+  // Holds `frame` back and returns true if it is a reply that has a higher durable index than the previous reply, and
+  // otherwise differs from it at most in the reported sync duration. For any other frame, returns false, and the caller
+  // must deliver the frame.
   bool Hold(std::span<const uint8_t> frame, double now_millis) {
     using namespace layout::reply;
     const auto is_same = [&](size_t from, size_t to) { return std::equal(&frame[from], &frame[to], &last_[from]); };

@@ -21,7 +21,7 @@ const OpenSsl& Ssl() {
 
 // OpenSSL frees its global state when the process exits, even while other threads use that state. To prevent this, a
 // thread takes a shared lock on this mutex while it uses a session, and our exit handler takes the exclusive lock and
-// never releases it. Exit handlers run in reverse order of registration, so ours runs before OpenSSL's.
+// never releases it. Our handler is registered after OpenSSL's, and so runs first: exit handlers run in reverse order.
 std::shared_mutex& ExitMutex() {
   static std::shared_mutex* const mutex = [] {
     std::atexit([] { ExitMutex().lock(); });
@@ -169,7 +169,8 @@ TlsSession::State TlsSession::Decrypt(ByteQueue& plain) {
     if (const int result = Ssl().SSL_do_handshake(session_); result != 1) return StateAfter(result);
     is_established_ = true;
   }
-  // Each SSL_read() returns a whole TLS record, and OpenSSL does not read ahead. So no data stays buffered in OpenSSL.
+  // The loop can stop when `input_` is empty, because OpenSSL then holds no further complete TLS record: it does not
+  // read ahead, and each SSL_read() has room for a whole record.
   while (!input_.empty()) {
     const int result = Ssl().SSL_read(session_, plain.FreeSpace(kTlsRecordBytes).data(), kTlsRecordBytes);
     if (result <= 0) return StateAfter(result);

@@ -16,8 +16,8 @@ enum class Opcode : uint8_t { kContinuation = 0, kText = 1, kBinary = 2, kClose 
 
 inline constexpr uint16_t kCloseProtocolError = 1002;
 
-// The header of an unfragmented frame. The RFC requires a client to XOR its payload with a mask, but that protects only
-// against scripts in browsers. This class therefore writes a mask of zero, which leaves the payload unchanged.
+// The header of an unfragmented frame. The RFC requires a client to XOR its payload with a random mask. Masking defends
+// only against scripts in browsers, so this class writes a mask of zero, which leaves the payload unchanged.
 class FrameHeader {
  public:
   FrameHeader(Opcode opcode, size_t payload_bytes, bool is_masked);
@@ -47,7 +47,8 @@ class FrameReader {
 
   // The queue to which the caller adds received bytes. After Peek() has found an item, do not add bytes until Pop().
   ByteQueue& input() { return input_; }
-  // Returns the next item, and keeps returning it until Pop(). This lets a thread leave an item to another thread.
+  // Returns the next item, and keeps returning it until Pop(). So the fast path's thread can look at a message, and
+  // leave it for the JavaScript thread if the fast path cannot handle it.
   const Item& Peek();
   void Pop();
   // True if part of a message has arrived. Valid only after a Peek() that has found no item.

@@ -11,7 +11,8 @@
 namespace scriptorium {
 namespace {
 
-// The journal has at most 64 blocks in flight, so every block header has `sequence - durable_through <= kMaxLag`.
+// The most by which a block header's `durable_through` (the last block that was durable when this one was submitted)
+// can lag behind the block's own `sequence`. The value is 64 because the journal has at most 64 blocks in flight.
 constexpr uint64_t kMaxLag = 64;
 
 // Returns the checksum of two concatenated pieces of data, given the checksum of each and the length of the second.
@@ -172,7 +173,8 @@ Result<std::optional<VerifiedBlock>> VerifyBlock(SegmentScanner& scanner, uint32
   Result<LaterBlocks> later = FindLaterBlocks(scanner, offset, expected.sequence);
   if (!later.ok()) return later.status();
   const bool follows = successor && successor->sequence == expected.sequence + 1;
-  // If the next segment does not continue directly after this block, an earlier recovery dropped the block as torn.
+  // `successor` is the first block of the next segment. If it is not the block right after this one, and no later block
+  // of this segment shows that this one was durable, then an earlier recovery dropped this block as torn.
   if (!later.value().durable && successor && !follows) return unverified;
   std::optional<BlockHeader> next = later.value().next;
   if (!next && follows) next = successor;
@@ -182,6 +184,7 @@ Result<std::optional<VerifiedBlock>> VerifyBlock(SegmentScanner& scanner, uint32
   // A segment is begun only when all earlier blocks are durable. The next segment exists, so this block was durable.
   if (follows && successor->previous_crc == header.header_crc) return verified;
   // Nothing shows that the block was durable. If some of its sectors were never written, it is torn and not damaged.
+  // A sector looks unwritten if it has the file's prior content. `same_sectors` counts those that do so by coincidence.
   if (prior.CountUnwritten(verified.value()->bytes, offset) > header.same_sectors) return unverified;
   return verified;
 }

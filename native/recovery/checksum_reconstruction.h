@@ -26,17 +26,19 @@ struct VerifiedBlock {
   std::vector<uint32_t> damaged;  // Offsets, in the block, of the batches with damaged contents.
 };
 
-// What the preceding blocks require of the next block: its sequence number, the ordinal of its first record, and the
-// header checksum of the block before it.
+// The values that a block's header must have in order to continue the preceding blocks.
 struct ExpectedBlock {
-  uint64_t sequence;
-  uint64_t first_ordinal;
-  uint32_t previous_crc;
+  uint64_t sequence;       // The number of the block itself.
+  uint64_t first_ordinal;  // The write sequence number of the block's first record.
+  uint32_t previous_crc;   // The checksum of the previous block's header.
 };
 
 // Returns the damaged block at `offset` if checksums show that only the content of batches is damaged. Returns nothing
-// if other parts may be damaged too, or if a crash may have left the block partly written. `prior` describes what the
-// file held before it became this segment. `successor` is the header of the next segment's first block, if any.
+// if other parts may be damaged too, or if a crash may have left the block partly written.
+//
+// `prior` describes what the file held before it became this segment, which reveals sectors that were never written.
+// `successor` is the header of the next segment's first block, if any. If the damaged block is the last of its segment,
+// that header can show that the block was durable.
 Result<std::optional<VerifiedBlock>> VerifyBlock(SegmentScanner& scanner, uint32_t offset,
                                                  const ExpectedBlock& expected, const PriorContent& prior,
                                                  const std::optional<BlockHeader>& successor);

@@ -17,7 +17,8 @@
 namespace scriptorium {
 namespace {
 
-// Read size for a segment's footer, the list of its records. If batches are large, the whole footer fits in one read.
+// Read size for a segment's footer, which lists the segment's records. A segment of large batches has few records, so
+// its whole footer fits in one read.
 constexpr size_t kFooterWindowBytes = 64 << 10;
 
 class Recovery {
@@ -90,8 +91,9 @@ class Recovery {
   bool open_ = false;                    // True if the segment with the last valid block can take more blocks.
 };
 
-// Finds the first segment to read. This is segment 1 if it still exists. Otherwise it is the oldest segment whose base
-// records are complete. Base records repeat the state of all sublogs, and that state is loaded into the index.
+// Finds the first segment to read. This is segment 1 if it still exists. Otherwise the start of the journal was
+// deleted, and the state of the sublogs must come from the base records at the start of a segment. Recovery then starts
+// at the oldest segment whose base records are complete, and loads them into the index.
 Status Recovery::FindStart() {
   const std::vector<uint64_t>& numbers = set_.numbers();
   result_.report.segments = numbers.size();
@@ -237,7 +239,7 @@ Result<bool> Recovery::Continues(size_t at, SegmentScanner& scanner, uint32_t of
   }
   if (found->kind != Found::Kind::kBlock) return false;
   if (found->header.sequence == NextSequence() && found->header.previous_crc == result_.previous_crc) return true;
-  // In a valid journal, no block has a lower sequence number than the blocks of earlier segments.
+  // Blocks are numbered across all segments. So a later segment must not hold a number that recovery has already seen.
   if (found->header.sequence < NextSequence() && at > current_) {
     return Status::At(Code::kCorrupt, scanner.file().path(), offset,
                       "holds block " + std::to_string(found->header.sequence) + ", which is also in another segment");
@@ -255,8 +257,8 @@ Status Recovery::ApplyBlock(size_t at, SegmentScanner& scanner, const Found& fou
     ++result_.next_ordinal;
     ++report.records;
     if (HoldsBatch(record.type)) ++report.batches;
-    // Seal, base and footer records only repeat earlier information. A block is `sealed` if it has only such records,
-    // because losing it would lose no data.
+    // Seal, base and footer records only repeat earlier information. If the last block has only such records, losing it
+    // would lose no data. The report calls this `sealed`.
     sealed = sealed && (record.type == RecordType::kSeal || record.type == RecordType::kBase ||
                         record.type == RecordType::kFooter);
     return walk->Take(record, block, &result_.index);
@@ -277,8 +279,8 @@ Status Recovery::ApplyBlock(size_t at, SegmentScanner& scanner, const Found& fou
   return Status();
 }
 
-// Tries to verify the invalid block at `offset` except for the contents of its damaged batches, so that the block can
-// be kept (checksum_reconstruction.h). Returns nothing if the block cannot be verified.
+// Checks whether the invalid block at `offset` can be kept. It can if checksums prove that everything in it is correct,
+// apart from the contents of some batches (checksum_reconstruction.h). Otherwise returns nothing.
 Result<std::optional<VerifiedBlock>> Recovery::VerifyDamaged(size_t at, SegmentScanner& scanner, uint32_t offset) {
   Result<PriorContent> prior = LoadPriorContent(*segments_[at].file, segments_[at].header);
   if (!prior.ok()) return prior.status();
@@ -321,8 +323,10 @@ Status Recovery::EndSegment(size_t at, const SegmentWalk& walk) {
   return Status();
 }
 
-// Returns CORRUPT if needed data is missing. Each deleted segment must be covered by a release record, which says that
-// the segments below some number are no longer needed. Every entry of every sublog must be in a remaining segment.
+// Returns CORRUPT if needed data is missing. There are two checks:
+// - Old segments may be absent only if the journal has released them. A release record says that the segments below
+//   some number are no longer needed.
+// - Every entry of every sublog must be in a segment that still exists.
 Status Recovery::CheckComplete() {
   const uint64_t lowest = set_.numbers().front();
   if (start_ > 1 && result_.released < start_) {
@@ -358,8 +362,8 @@ Status Recovery::CheckTail() {
     } else if (!status.ok()) {
       return status;
     }
-    // The next block goes to the next segment if this segment is full, or if its alignment is smaller than the disk
-    // needs. The same applies after a torn write, whose remains could otherwise be mistaken for part of a new block.
+    // The next block goes to the next segment in three cases: this segment is full, its alignment is smaller than the
+    // disk needs, or it holds a torn write. The remains of that write could be mistaken for part of a new block.
     const bool full = at == current_ && result_.report.blocks > 0 && !open_;
     if (!untouched || full || header.alignment < options_.alignment) {
       result_.report.torn = result_.report.torn || !untouched;
@@ -381,9 +385,11 @@ bool Recovery::HasArrived(size_t at, uint32_t offset) {
   return continues.ok() && continues.value();
 }
 
-// Returns true if another process has written the missing block since recovery looked for it. Call this only after
-// CheckTail() has failed. The order matters: if CheckTail() saw evidence that the block was durable, the block's write
-// has finished by now. A block that is still invalid is therefore really damaged.
+// Returns true if another process has meanwhile written the block that follows the last valid one. An error from
+// CheckTail() then only means that the block was still being written when recovery first read it.
+//
+// Call this only after CheckTail() has failed. If CheckTail() saw evidence that the block was durable, the block's
+// write finished before this call. So if the block is still invalid now, it is really damaged.
 bool Recovery::HasGrown() {
   for (size_t at = current_; at < segments_.size(); ++at) {
     if (HasArrived(at, at == current_ ? offset_ : segments_[at].header.blocks_begin())) return true;
@@ -402,9 +408,11 @@ Status Recovery::CheckAgainstSuperblock() const {
                     durable + "; a later segment is missing, or this file was replaced by an older copy");
 }
 
-// Scans a segment from the offset `from`, which lies after the last valid block. Sets `untouched` if nothing was
-// written there. The "missing block" is the block that should follow the last valid one. Returns CORRUPT if a later
-// block says that the missing block was durable, and UNCERTAIN_TAIL if the missing block may have been durable.
+// Looks for data after the last valid block, by scanning a segment from the offset `from`. Sets `*untouched` to true if
+// nothing was written there.
+//
+// Call the block that should follow the last valid one the "missing block". Returns CORRUPT if a later block says that
+// the missing block was durable, and UNCERTAIN_TAIL if the missing block may have been durable.
 Status Recovery::CheckSegment(size_t at, uint32_t from, bool* untouched) {
   SegmentScanner scanner = Scanner(at);
   const SegmentHeader& header = segments_[at].header;
@@ -454,6 +462,8 @@ Status Recovery::ClassifyInvalidBlock(SegmentScanner& scanner, const PriorConten
   }
   Result<std::span<const uint8_t>> block = scanner.View(offset, found.value().header.block_bytes);
   if (!block.ok()) return block.status();
+  // A sector that still has its old content counts as unwritten. But a complete block has `same_sectors` sectors whose
+  // new content happens to equal the old, so only a higher count shows that the write was interrupted.
   const bool unwritten_sectors = prior.CountUnwritten(block.value(), offset) > found.value().header.same_sectors;
   return found.value().kind == Found::Kind::kDamagedContent && unwritten_sectors ? Status() : uncertain;
 }

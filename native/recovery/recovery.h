@@ -19,18 +19,19 @@
 //   corrupt    A later block says that s was durable, so the disk has lost or damaged s. If the checksums prove that
 //              only the contents of some batches are affected (checksum_reconstruction.h), recovery keeps s and marks
 //              those batches as damaged. Otherwise recovery refuses the directory, and reports the file and offset.
-//   uncertain  All sectors of s were written, but no later block says that s was durable. So s was damaged after the
-//              write, and may have been acknowledged. Recovery keeps s if the checksums verify its content, as for a
-//              corrupt block. Otherwise recovery refuses the directory.
+//   uncertain  All sectors of s were written, so s is not torn but was damaged afterwards. No later block says that s
+//              was durable, yet s may have been acknowledged. So recovery treats s like a corrupt block: it keeps s if
+//              the checksums verify its content, and otherwise refuses the directory.
 // An invalid block is read again before it is classified, because one bad read is not conclusive.
 //
-// Full segments. A segment begins with the state of every sublog in the journal at that time (the base). A full
-// segment ends with a list of its records (footer.h). If this list is valid, recovery reads only the list.
+// Full segments. A full segment ends with a footer, which lists its records (footer.h). If the footer is valid,
+// recovery reads only the footer, and skips the segment's blocks.
 //
 // Deleted segments. Compaction copies the entries that are still needed from old segments to the end of the journal,
-// and the old segments are then deleted. The base of the first remaining segment lists these entries without their
-// content. Each listed entry must have a copy in a later block, or be dropped by a later truncation. Otherwise a batch
-// is lost, and recovery refuses the directory.
+// and the old segments are then deleted. Recovery then starts from the base of the first remaining segment. A base is
+// the records at the start of a segment that repeat the state of every sublog. It says which entries the logs had at
+// that time, but does not hold their content. So each of these entries must have a copy in a later block, or be dropped
+// by a later truncation. Otherwise a batch is lost, and recovery refuses the directory.
 //
 // The newest segment. If this segment is missing, empty or an outdated copy, the remaining data looks like a complete
 // log. The superblock (format/superblock.h) reveals the loss, because it names a durable block that is not there.
@@ -57,16 +58,16 @@ struct RecoveryReport {
   uint64_t records = 0;
   uint64_t batches = 0;
   uint64_t bytes = 0;           // Total size of all valid blocks.
-  uint64_t last_sequence = 0;   // Sequence number of the last valid block.
+  uint64_t last_sequence = 0;   // Number of the last valid block. Blocks are numbered across all segments.
   Position end;                 // Segment and offset where the last valid block ends; both 0 if no segment exists.
   bool finished = false;        // True if the last segment is full: it ends with a complete footer.
   bool torn = false;            // True if data after the last valid block was dropped.
   uint64_t torn_bytes = 0;      // Bytes from the end of the last valid block to the last byte written.
   uint64_t dropped_blocks = 0;  // Number of blocks that were dropped because an earlier block is invalid.
-  bool sealed = false;  // True if the last block only repeats what earlier blocks say, so that losing it is harmless.
+  bool sealed = false;  // True if the last block has only seal, base or footer records, so losing it loses no data.
   uint64_t damaged_blocks = 0;      // Number of damaged blocks that were kept, as checksums show which data is intact.
   uint64_t rebuilt_blocks = 0;      // Number of damaged blocks whose lost header was rebuilt from their records.
-  uint64_t header_copies_used = 0;  // Number of segments whose first header copy was damaged.
+  uint64_t header_copies_used = 0;  // A segment has two identical headers. Counts the segments that needed the second.
   uint64_t footers = 0;             // Number of segments of which only the footer was read.
 };
 
@@ -98,13 +99,13 @@ struct Recovered {
   Position resume;
   SegmentProgress progress;  // What the writer needs in order to finish the last segment that was read block by block.
   std::vector<uint64_t> based;                  // Numbers of the segments that begin with a base (see above).
-  std::optional<uint64_t> superblock_sequence;  // The block that the superblock records as durable, if there is one.
+  std::optional<uint64_t> superblock_sequence;  // Number of the block that the superblock names as durable, if any.
   uint64_t released = 0;                        // The journal has recorded that it needs no segment below this number.
   std::vector<Trailer> missing_trailers;        // Trailers missing from full segments. The journal writes them later.
   std::vector<uint64_t> dead;                   // Numbers of leftover segment files that precede the recovered log.
   std::vector<uint64_t> free_segments;          // Numbers of free segments, which can become new segments.
   uint32_t previous_crc = 0;  // Header checksum of the last valid block, which the next block must repeat.
-  uint64_t next_ordinal = 1;  // Ordinal of the next record to write.
+  uint64_t next_ordinal = 1;  // Write sequence number of the next record.
 };
 
 // Recovers a directory. `partial` is optional and receives the report even if recovery refuses the directory.

@@ -20,6 +20,7 @@ Status SegmentSet::List() {
   if (numbers_.back() > UINT32_MAX || numbers_.front() == 0) {
     return Status(Code::kCorrupt, directory_ + ": the name of a segment file has a number that is out of range");
   }
+  // Split the list at its last gap. The segments before that gap are left over from an interrupted deletion.
   size_t first = numbers_.size() - 1;
   while (first > 0 && numbers_[first - 1] + 1 == numbers_[first]) --first;
   left_over_.assign(numbers_.begin(), numbers_.begin() + static_cast<ptrdiff_t>(first));
@@ -33,6 +34,7 @@ Result<OpenedSegment> SegmentSet::Open(uint64_t number) const {
   if (!file.ok()) return file.status();
   Result<uint64_t> size = file.value()->Size();
   if (!size.ok()) return size.status();
+  // An empty newest file counts as a segment that was not yet created.
   if (size.value() == 0 && number == numbers_.back() && number > 1) return OpenedSegment();
   if (size.value() < kMinSegmentBytes) {
     return Status::At(Code::kCorrupt, path, size.value(), "the file ends here, and is too short to be a segment");

@@ -28,7 +28,7 @@ class SegmentWalk {
 
   // True if all base records of the segment have been read.
   bool based() const { return base_ == Base::kWhole; }
-  // True if the segment can take more records.
+  // True if the journal may append records to this segment: its base is complete, and its footer has not begun.
   bool open() const { return based() && footer_.empty(); }
   // Returns the highest segment number in this segment's release records, or 0 if there are no such records. A release
   // record with the number N says that all segments below N may be deleted.
@@ -57,8 +57,8 @@ class SegmentWalk {
 class SegmentScanner;
 
 // Loads the base of a segment into an empty index, so that recovery can start at that segment after older segments were
-// deleted. Returns the sequence number of the segment's first block and the ordinal of its first record. Returns
-// nothing if the base is incomplete or invalid.
+// deleted. The result says where the numbering of blocks (`first_sequence`) and of records (`first_ordinal`) stands at
+// the start of the segment. Returns nothing if the base is incomplete or invalid.
 Result<std::optional<SegmentProgress>> AdoptBase(SegmentScanner& scanner, LogIndex* index);
 
 }  // namespace scriptorium

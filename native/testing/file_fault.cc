@@ -327,7 +327,8 @@ void FaultFileSystem::MakeSomeDurable(Node& node, uint64_t offset, size_t bytes)
 
 void FaultFileSystem::MakeDurable(Node& node) { MakeDurable(node, 0, node.size); }
 
-// Makes a range of the file durable. Also makes the file's length durable, or the range could lie past its end.
+// Makes a range of the file durable. The file's length becomes durable too, because the range could otherwise lie past
+// the durable end of the file.
 void FaultFileSystem::MakeDurable(Node& node, uint64_t offset, size_t bytes) {
   node.durable.Resize(node.size);
   const auto first = node.unsynced.lower_bound(offset / kSectorBytes);

@@ -32,8 +32,8 @@ Result<std::vector<uint64_t>> FindDamagedHeaders(FileSystem& files, const std::s
   return numbers;
 }
 
-// Plans a cut, which removes all data after the last valid block. Returns nothing if the journal opens without a cut,
-// if no block would remain, or if the journal would not open after the cut either.
+// Plans a cut, which removes all data from the point at which recovery has stopped. Returns nothing if the journal
+// opens without a cut, if no block would remain, or if the journal would not open after the cut either.
 Result<std::optional<Cut>> PlanCut(FileSystem& files, const std::string& directory, const Identity& identity,
                                    const Volume& volume) {
   const std::optional<Cut> none;
@@ -138,8 +138,8 @@ Status Repairer::CopyAside(uint64_t number) {
   return status.ok() ? files_.SyncDirectory(directory_) : status;
 }
 
-// Atomically replaces a segment file with a copy that has zeros from `end` on. The copy keeps the segment's nonce, a
-// random number that each block must repeat to be valid.
+// Atomically replaces a segment file with a copy that has zeros from `end` on. The copy's header has the same nonce (a
+// random number) as the original's, because the kept blocks repeat that nonce and are valid only if it matches.
 Status Repairer::EndSegmentAt(Position end, const Identity& identity) {
   const std::string path = PathOf(end.segment);
   Result<std::unique_ptr<File>> from = files_.Open(path, OpenMode::kRead, volume_.direct);
@@ -154,9 +154,9 @@ Status Repairer::EndSegmentAt(Position end, const Identity& identity) {
   }
   std::memset(bytes.data() + end.offset, 0, header.segment_bytes - end.offset);
   if (header.used_before) {
-    // The file was reused, so it has a table of each sector's prior checksum (format/prior_content.h). Recovery treats
-    // a sector that matches the table as unwritten. Rewrite the table so that the zeroed sectors match, and the kept
-    // sectors do not.
+    // The file was reused, so it has a table with a checksum of what each sector held before (format/prior_content.h).
+    // Recovery treats a sector that matches its checksum as unwritten. The zeroed sectors must match, and the kept
+    // sectors must not. So compute the table from the new content, and then invert the checksums of the kept sectors.
     uint8_t* table = bytes.data() + 2 * kSegmentHeaderBytes;
     std::vector<uint8_t> prior(PriorTableBytes(header.segment_bytes));
     NotePriorContent({bytes.data(), header.segment_bytes}, 0, prior.data());
@@ -202,7 +202,7 @@ Status Repairer::CutAt(const Cut& cut, const Identity& identity) {
     if (Status status = EndSegmentAt(cut.at, identity); !status.ok()) return status;
   }
   // The superblock may still name a removed block as durable, and recovery would report that block as lost. Make the
-  // superblock name the new last block. This takes two calls, because it has two slots and each call overwrites one.
+  // superblock name the new last block. The superblock has two slots and each call overwrites one, so write it twice.
   Status status = WriteSuperblock(files_, directory_, identity, cut.last_sequence);
   return status.ok() ? WriteSuperblock(files_, directory_, identity, cut.last_sequence) : status;
 }

@@ -20,7 +20,7 @@ constexpr uint32_t kDepths[] = {1, 2, 4, 8};
 constexpr uint32_t kMinWrites = 3;
 // The time limit for filling the scratch file, as a multiple of the time limit of one measurement.
 constexpr uint64_t kFillMeasurements = 10;
-// The measurements of bandwidth, which use the largest writes and deep queues, run this many times longer than the
+// The factor by which a measurement of bandwidth (the largest writes, with a deep queue) gets more time than the
 // others. A throttled disk gets its I/O budget in slices of up to 100 ms, and a measurement must span several slices.
 constexpr uint64_t kBandwidthMeasurements = 5;
 
@@ -36,8 +36,8 @@ bool HasTimedOut(Clock::time_point start, uint64_t millis) {
 struct Scratch {
   File& file;
   uint32_t alignment;
-  // Number of bytes that Fill() has written. Measurements stay in this range, because overwriting is faster than
-  // writing to new space, and the journal's small blocks usually overwrite too.
+  // Number of bytes that Fill() has written. Measurements only overwrite this range, which is faster than writing to
+  // new space. The journal's small blocks usually overwrite too: they land on zeros written in advance (zero_filler.h).
   uint64_t filled = 0;
 };
 

@@ -34,8 +34,9 @@ void NoteBlock(std::span<const uint8_t> block, const BlockHeader& header, Traili
 
 Status ScanSegment(SegmentScanner& scanner, uint32_t from, TrailingData* trailing) {
   const SegmentHeader& header = scanner.header();
-  // A reused segment file still contains old data, which must not count as lost. The segment's table of prior content
-  // identifies the old data. If that table is damaged, all non-zero data counts as lost, which may overstate the loss.
+  // A reused segment file still contains data from its previous use, which must not count as lost. The segment's table
+  // of prior content lets us recognize that data. If the table is damaged, all non-zero data counts as lost, which may
+  // overstate the loss.
   Result<PriorContent> loaded = LoadPriorContent(scanner.file(), header);
   if (!loaded.ok() && loaded.status().code() != Code::kCorrupt) return loaded.status();
   const PriorContent prior = loaded.ok() ? loaded.value() : PriorContent();

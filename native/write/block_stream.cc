@@ -12,7 +12,8 @@ namespace {
 
 size_t BlockBytesFor(size_t payload_bytes) { return kBlockHeaderBytes + RecordBytes(payload_bytes); }
 
-// Returns the bytes needed to finish a segment after `records` more records: its footer and its sector checksums.
+// Returns the bytes needed to finish a segment, which are its footer and its sector checksums, if `records` more
+// records are added first. `payload_bytes` is how much of their payloads the footer must copy.
 uint64_t SpaceToFinish(const FooterBuilder& footer, size_t records, size_t payload_bytes, const Geometry& geometry) {
   return footer.SpaceWith(records, payload_bytes, geometry.alignment) +
          SectorSumsBytes(geometry.end, geometry.alignment);
@@ -20,7 +21,8 @@ uint64_t SpaceToFinish(const FooterBuilder& footer, size_t records, size_t paylo
 
 uint64_t SealBytes(const Geometry& geometry) { return RoundUp(BlockBytesFor(0), geometry.alignment); }
 
-// Returns the bytes that must stay free after the record `wanted`, so that the segment can always be finished.
+// Returns the bytes that must stay free after the record `wanted`, so that the segment can always be finished. This is
+// not the "segment's reserve" for small records (block_stream.h), which comes on top. See BatchReserve() for that.
 uint64_t Reserve(const FooterBuilder& footer, const Footprint& wanted, const Geometry& geometry) {
   // The journal appends a seal, which is an empty record, when it becomes idle. All other records leave room for it.
   if (wanted.type == RecordType::kSeal) return SpaceToFinish(footer, 1, 0, geometry);
@@ -29,10 +31,10 @@ uint64_t Reserve(const FooterBuilder& footer, const Footprint& wanted, const Geo
 
 }  // namespace
 
-// Computes the footprint of a group of records. The last bytes of a segment are reserved for small records, so that a
-// journal on a full disk can still drop entries. A group may use this reserve only if it has a truncation and no batch.
-// Any other group gets the type kBatch, which keeps it out of the reserve. Otherwise, repeated writes of a sublog's
-// metadata (kValue) could use up the reserve and leave no room for a truncation.
+// Computes the footprint of a group of records. Its `type` decides whether the group may use the segment's reserve: the
+// last bytes of a segment, which let a journal on a full disk still drop entries. Only a group with a truncation and no
+// batch may use them. Any other group gets the type kBatch, even if it has no batch. Otherwise, repeated writes of a
+// sublog's metadata (kValue) could use up the reserve and leave no room for a truncation.
 Footprint::Footprint(std::span<const NewRecord> records) : Footprint(RecordType::kBatch, 0) {
   for (const NewRecord& record : records) {
     payload_bytes += RecordBytes(record.payload.size());
@@ -147,6 +149,7 @@ Status BlockStream::SpaceLeft() {
   return segment_exists_ ? Status() : segments_.SpaceFor(segment);
 }
 
+// Returns the size of the current segment's reserve: the bytes at its end that are kept for small records.
 int64_t BlockStream::BatchReserve() const {
   return static_cast<int64_t>(ReservedBytes(geometry_.end - geometry_.begin, geometry_.alignment));
 }

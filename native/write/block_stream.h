@@ -44,7 +44,7 @@ struct Footprint {
   explicit Footprint(std::span<const NewRecord> records);
 
   RecordType type;       // Decides how much of a segment's reserve may be used.
-  size_t payload_bytes;  // Total size of the records, minus the header of the first record.
+  size_t payload_bytes;  // A group counts as one record, whose payload is everything after the first record's header.
   size_t footer_bytes;   // Bytes that are also copied into the segment's footer, which repeats all non-batch records.
 };
 
@@ -74,9 +74,10 @@ class BlockStream {
   }
 
   // Checks that there is room for `wanted`. Returns TOO_LARGE if no segment can hold it, and NO_SPACE if the disk is
-  // full. `promised` means that AdmitBatches() has already accepted the record, so a full disk does not refuse it.
+  // full. Pass `promised` as true if AdmitBatches() has already accepted the record. NO_SPACE is then never returned.
   Status Admit(const Footprint& wanted, bool promised);
-  // Returns NO_SPACE if the disk may lack room for this number of batches. `record_bytes` is their total size.
+  // Checks several batches in advance: `batches` is their number, and `record_bytes` the total size of their records.
+  // Returns NO_SPACE if the disk may lack room for them.
   Status AdmitBatches(size_t batches, size_t record_bytes);
   // Returns NO_SPACE unless there is room for a few blocks of small records, such as votes and truncations.
   Status AdmitSmall() { return Admit({RecordType::kCommitHint, size_t{kFewBlocks} * geometry_.alignment}, false); }

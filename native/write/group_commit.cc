@@ -1,4 +1,8 @@
 // Implements GroupCommit. group_commit.h explains its threads, its ordering rules and how it handles failures.
+//
+// A block is first "waiting": it is in memory, in `stream_`. It is "in flight" from the start of its write until it is
+// acknowledged. The "pending bytes" are the records in both kinds of block, so all records that are not durable yet.
+// A batch is "promised" if AdmitAll() has guaranteed that it will not be refused for lack of space or memory.
 #include "write/group_commit.h"
 
 #include <algorithm>
@@ -79,22 +83,24 @@ Result<GroupCommit::Appended> GroupCommit::Append(std::span<const NewRecord> rec
       releases_.emplace_back(appended.write_sequence, lowest_needed);
     }
     if (type == RecordType::kMovedBatch) last_move_ = appended.write_sequence;
-    // Wake the background thread if it is the writer, or if it has slept without a timeout since the last seal.
+    // A sleeping background thread must be woken in two cases. With kThread, it has to write this record. After a seal,
+    // it sleeps without a timeout (see IdleFor()), and now has to start the timer for the next seal.
     wake = thread_waits_ && (sealed_ || options_.driven_by == DrivenBy::kThread);
     if (wake) thread_waits_ = false;
     sealed_ = false;
   }
   if (wake) work_.notify_one();
-  // With DrivenBy::kCaller, the journal's user calls Drive() after each of its own appends. Records that move a batch
-  // or release segments come from the journal itself, so the user must be asked to call Drive() for them.
+  // With DrivenBy::kCaller, the journal's user calls Drive() after each of its own appends. But the journal itself
+  // appends the records of compaction (kMovedBatch) and those that free old segments (kRelease). The user does not know
+  // of these records, and must be asked to call Drive() for them.
   const bool is_internal = type == RecordType::kMovedBatch || type == RecordType::kRelease;
   if (is_internal && options_.driven_by == DrivenBy::kCaller) listener_.OnDriveable();
   return appended;
 }
 
 Status GroupCommit::Admit(const Footprint& wanted, bool promised) {
-  // The limit on pending bytes does not apply to votes and other small records. The journal's user must limit their
-  // number itself, by calling AdmitSmall() first.
+  // The limit on pending bytes applies only to batches that were not promised. Votes and other small records are exempt
+  // here. To keep their number bounded, the journal's user must call AdmitSmall() before it appends them.
   const bool is_limited = HoldsBatch(wanted.type) && !promised;
   Status status = is_limited ? AdmitPending(RecordBytes(wanted.payload_bytes)) : AdmitAny(promised);
   return status.ok() ? stream_.Admit(wanted, promised) : status;
@@ -184,9 +190,11 @@ bool GroupCommit::TakeNext(InFlight* next) {
     if (!failure_.ok() || stream_.empty()) return false;
     segment = stream_.front_segment();
   }
-  // It was safe to unlock mutex_: removing the oldest waiting block also needs disk_mutex_, which this thread holds.
+  // The oldest waiting block cannot change while mutex_ is unlocked: removing it also needs disk_mutex_, which this
+  // thread holds.
   if (!EnterSegment(segment)) return false;
   std::unique_lock lock(mutex_);
+  // The batching policy may delay a block that is not full, so that the block "lingers" and collects more records.
   if (!stream_.has_full_block() && !closing_) {
     const Clock::time_point now = Clock::now();
     if (!lingering_since_) lingering_since_ = now;
@@ -300,8 +308,9 @@ bool GroupCommit::WriteAgain() {
   return true;
 }
 
-// Evaluates an attempt to write the blocks in flight to a disk that was found full. Does nothing until all writes of
-// the attempt have ended. Returns true if all of them succeeded. Otherwise schedules the next attempt.
+// Called while the disk counts as full, to check the result of the latest attempt to write the blocks in flight.
+// Returns true if all writes of that attempt have succeeded. If one has failed, schedules the next attempt. While a
+// write is still in progress, does nothing and returns false.
 bool GroupCommit::SettleSpace() {
   if (completions_.empty() || !BlockedOnSpace()) return false;
   const Status shortage = std::exchange(shortage_, Status());
@@ -392,7 +401,8 @@ void GroupCommit::Publish() {
   if (write_sequence != 0) listener_.OnDurable(write_sequence);
 }
 
-// If `last` is the last block of a segment, asks the segment store to write the trailer, which speeds up recovery.
+// Called for each durable block. If the block `last` ends its segment, asks the segment store to write the segment's
+// trailer, which speeds up recovery.
 void GroupCommit::FinishSegment(const BlockHeader& last) {
   std::optional<Trailer> trailer;
   {
@@ -409,7 +419,7 @@ void GroupCommit::FinishSegment(const BlockHeader& last) {
   segments_.Finish(*trailer, std::move(sums_));
 }
 
-// Updates the statistics for a durable block, and triggers the background work that depends on the log's progress.
+// Updates the statistics for a durable block. Also reports the progress to the zero filler and the segment store.
 void GroupCommit::Count(const InFlight& block) {
   counters_.last_durable_micros = MicrosSince(block.submitted);
   segments_.Written();
@@ -560,8 +570,9 @@ Status GroupCommit::free_space() const {
 
 Status GroupCommit::blocked_on_space() const {
   const std::lock_guard lock(mutex_);
-  // `waits_for_segment_` alone does not prove a lack of space: it is also true briefly while an existing segment is
-  // being opened. SpaceToOpen() returns OK for such a segment, because opening it works even on a full disk.
+  // Records wait for space either because a write has found the disk full, or because their segment cannot be opened.
+  // `waits_for_segment_` alone does not prove the second case: it is also true briefly while an existing segment is
+  // being opened. So ask SpaceToOpen(), which returns OK for such a segment even on a full disk.
   const bool waits = waits_for_segment_ && !space_.is_short() && !stream_.empty();
   return waits ? segments_.SpaceToOpen(stream_.front_segment()) : space_.shortage();
 }

@@ -13,12 +13,13 @@
 // Normal operation. Records are added to the open block, which is the block being filled in memory (block_stream.h).
 // The open block is submitted to the disk when the disk can take another block, unless the batching policy requests a
 // delay. Each record has a write sequence number. When a block and all earlier blocks are durable, the JournalListener
-// gets the write sequence number of the last record in the block.
+// gets the write sequence number of the last record in the block. Blocks are numbered separately: in this file, a plain
+// "sequence number" is that of a block.
 //
 // Threads (see DrivenBy). With `kThread`, a background thread submits blocks and waits for the disk. With `kCaller`,
 // the journal's user does this work by calling Drive(): after appending, and whenever event_descriptor() signals a
-// completed write. The background thread then only handles timers. `kCaller` saves two thread switches per block, which
-// take as long as half a write.
+// completed write. The background thread then only handles timers. `kCaller` saves two thread switches per block.
+// Together, these switches take about half as long as the write itself.
 //
 // Order. Blocks can complete in any order, but the first block of a segment is submitted only when all earlier blocks
 // are durable. Recovery relies on this.
@@ -33,10 +34,10 @@
 // Full disk. Records are accepted only if disk space is reserved for them (segment_store.h). Two things can still fail:
 //   - Creating the next segment, for example for lack of file descriptors. Accepted records then wait for the segment.
 //     They are discarded only if the journal is closed before the segment exists.
-//   - Writing to an existing segment, because a copy-on-write file system needs new space for every write. Each sector
-//     of the blocks in flight then has either its old or its new content. So it is safe to write all these blocks
-//     again, with the same bytes to the same places. Until that succeeds, no record is acknowledged, and new records
-//     are refused, except batches that AdmitAll() has promised to accept.
+//   - Writing to an existing segment, because a copy-on-write file system needs new space for every write. After such a
+//     failure, each sector of the blocks in flight has either its old or its new content. So it is safe to write all
+//     these blocks again, with the same bytes to the same places. Until that succeeds, no record is acknowledged and
+//     new records are refused. The exception is a batch for which AdmitAll() has already promised room.
 #ifndef SCRIPTORIUM_GROUP_COMMIT_H_
 #define SCRIPTORIUM_GROUP_COMMIT_H_
 
@@ -153,9 +154,9 @@ class GroupCommit {
   void BeginSegment();
   // Submits waiting blocks and handles completed writes. Returns false if there was nothing to do. With kThread, only
   // the background thread may call this.
-  // If `wait` is true and no write can be started, blocks until a write completes.
-  // `is_idle` says that the caller has no other work. Drive() may then sleep until a small write completes, but for at
-  // most kShortWaitMicros.
+  // `wait`: if no write can be started, wait until a write in flight completes.
+  // `is_idle`: the caller has no other work. After starting the write of a small block, Drive() may then wait for that
+  // write to complete, but for at most kShortWaitMicros.
   bool Drive(bool wait, bool is_idle = false);
   // Fails the journal for a reason other than a failed write, for example because one of its files was deleted.
   void GiveUp(const Status& cause);
@@ -238,10 +239,10 @@ class GroupCommit {
   std::atomic<bool> closing_{false};
   bool sealed_;                 // True if no record was appended since the last seal.
   uint64_t seal_sequence_ = 0;  // Sequence number of the block that holds the last seal.
-  // A release record allows old segments to be freed, but only once the record is durable. For each release record
-  // that is not durable yet, this lists its write sequence number and the lowest segment to keep.
+  // A release record is a journal record that allows old segments to be freed, once it is durable. This has a pair for
+  // each release record that is not durable yet: the record's write sequence number, and the lowest segment to keep.
   std::deque<std::pair<uint64_t, uint64_t>> releases_;
-  // Write sequence number of the last record that copies a batch out of an old segment; 0 once that record is durable.
+  // Write sequence number of the last batch that compaction has copied out of an old segment; 0 once it is durable.
   uint64_t last_move_ = 0;
   Status failure_;
   // Start and end of the time for which the batching policy delays the open block. Without a delay, the start is empty.
@@ -263,7 +264,7 @@ class GroupCommit {
   std::atomic<uint64_t> last_data_sequence_;
   std::atomic<uint64_t> begun_sequence_{0};
   bool failed_ = false;
-  bool may_sleep_ = false;  // True if the next write may sleep until it completes (see Drive()).
+  bool may_sleep_ = false;  // True if Drive() may wait briefly for the next write to complete (see its `is_idle`).
   bool is_short_ = false;   // True while blocks must be written again because the disk was full.
   Status shortage_;         // Last NO_SPACE error of the blocks in flight; OK if there is none.
   std::atomic<size_t> in_flight_count_{0};

@@ -1,4 +1,7 @@
 // Implements SegmentStore (segment_store.h). Work() lists the jobs of its background thread, most urgent first.
+//
+// A "shortage" is a lack of disk space, file descriptors or memory, which may end by itself. Status::is_short() says
+// whether an error is a shortage, and `space_` remembers the current one. The "writer" is GroupCommit.
 #include "write/segment_store.h"
 
 #include <algorithm>
@@ -8,8 +11,8 @@
 namespace scriptorium {
 namespace {
 
-// Returns the sizes of the segments that are smaller than `full_bytes`, by segment number. A journal can start with a
-// small segment, so that a short log uses little disk. Later segments then grow until they reach the full size.
+// Returns the sizes of the small segments, both existing and future, by segment number. A journal can start with a
+// small segment, so that a short log uses little disk. Later segments then grow until they reach `full_bytes`.
 std::map<uint64_t, uint64_t> SmallSizes(const std::vector<SegmentHeader>& existing, uint64_t full_bytes) {
   SCRIPTORIUM_ASSERT(!existing.empty(), "an open journal has at least one segment");
   std::map<uint64_t, uint64_t> sizes;
@@ -72,7 +75,8 @@ Status SegmentStore::SpaceFor(uint64_t number) {
   std::unique_lock lock(mutex_);
   for (;;) {
     const uint64_t newest = headers_.rbegin()->first;
-    // If a file with reserved space has just run out of space anyway, do not trust the other reserved files.
+    // The files in `reserved_` normally count as space for the next segments. They do not count during a shortage that
+    // made the last Make() fail, because that call had a reserved file too.
     const bool is_reliable = !reservation_failed_ || !space_.is_short();
     if (number <= newest + (is_reliable ? reserved_.size() : 0)) return Status();
     // During a shortage, the background thread or the writer retries periodically. Report the shortage without waiting.
@@ -83,7 +87,7 @@ Status SegmentStore::SpaceFor(uint64_t number) {
     }
     const Status status = Reserve(lock);
     NoteSpace(lock, status);
-    // Report only a lack of disk space, descriptors or memory. The writer reports other errors when it opens the
+    // Report only a shortage. After any other error, return OK: the writer reports such errors when it opens the
     // segment.
     if (!status.ok()) return status.is_short() ? status : Status();
   }
@@ -145,7 +149,7 @@ Result<SegmentStore::Writable> SegmentStore::OpenForWriting(uint64_t number) {
   std::unique_lock lock(mutex_);
   const bool is_short = opened.status().is_short();
   if (is_short || unopened_ == number) {
-    // After a shortage, the background thread retries opening the segment, and notifies the writer on success.
+    // Set or clear `unopened_`. While it is set, the background thread retries opening the segment (TryToOpen()).
     unopened_ = is_short ? number : 0;
     NoteSpace(lock, is_short ? opened.status() : Status());
     Notify();
@@ -176,7 +180,8 @@ bool SegmentStore::Prepared(uint64_t number) {
   PrepareAhead(number);
   std::lock_guard lock(mutex_);
   if (headers_.find(number) != headers_.end()) return number != unopened_;
-  // If making the segment failed without a shortage, return true: OpenForWriting() then retries and reports the error.
+  // The segment does not exist. If the attempt to make it failed for a reason other than a shortage, return true
+  // anyway, so that the writer calls OpenForWriting(). That call tries again, and reports the error.
   return !preparing_ && tried_ >= number && !space_.is_short();
 }
 
@@ -333,7 +338,8 @@ Status SegmentStore::Reserve(std::unique_lock<std::mutex>& lock) {
   return found.status();
 }
 
-// Finds a file of `bytes` for a future segment: `free_segment` if it is usable, or else a new file. Returns its number.
+// Finds a file of the size `bytes` for a future segment: `free_segment` if it is usable, or else a new free segment.
+// Returns the number of the chosen free segment.
 Result<uint64_t> SegmentStore::FindSpace(std::optional<uint64_t> free_segment, uint64_t bytes) {
   const std::string& directory = options_.directory;
   const bool direct = options_.volume.direct;
@@ -488,8 +494,9 @@ void SegmentStore::WriteNextTrailer(std::unique_lock<std::mutex>& lock) {
   lock.lock();
 }
 
-// Removes the released segments from the journal, oldest first. The blob store can claim segment N by creating a file
-// `kept-N.log`; the segment is then renamed to that name. Any other segment becomes a free segment, or is deleted.
+// Removes the released segments from the journal, oldest first. A segment becomes a free segment or is deleted, unless
+// the blob store still needs values in it. The blob store claims segment N by creating an empty file `kept-N.log`, and
+// a claimed segment is renamed to that name (src/storage/blobs/kept-segments.ts).
 void SegmentStore::Free(std::unique_lock<std::mutex>& lock) {
   SCRIPTORIUM_ASSERT(freed_ < released_, "segments are freed only after they were released");
   const uint64_t below = released_;

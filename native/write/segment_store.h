@@ -1,17 +1,19 @@
-// Creates and deletes the segment files of an open journal. A background thread does most of this work, so that writes
-// need not wait for it. Errors in that thread do not stop the journal, because no acknowledged data depends on it.
+// Creates and deletes the segment files of an open journal. A background thread does most of this work, so that the
+// writer (GroupCommit) need not wait for it. Errors in that thread do not stop the journal, because no acknowledged
+// data depends on its work.
 //
-// Some unneeded segments are renamed and kept for reuse, as free segments (format/free_segment.h). A free segment is
-// not overwritten before its new name is durable. Otherwise a crash could bring back the old name with new content.
+// A segment that the journal no longer needs is "released". Some released segments are renamed and kept for reuse, as
+// free segments (format/free_segment.h). A free segment is not overwritten before its new name is durable. Otherwise a
+// crash could bring back the old name with new content.
 //
 // A segment is made in two steps:
 // 1. The store reserves disk space, by picking a free segment or creating one. This is quick, and shows whether the
 //    disk is full.
 // 2. The background thread writes the file's headers, which needs no more space.
 //
-// The last bytes of the current segment are kept for votes, in case the disk is full (block_stream.h). A batch may use
-// them only after step 1 is done for the next segment. If the background thread has not done that step by then, the
-// appending thread does it.
+// The last bytes of the current segment are left free for votes, in case the disk is full (block_stream.h). A batch may
+// use them only after step 1 is done for the next segment, because a vote then has room there. If the background thread
+// has not done that step by then, the thread that appends the batch does it.
 #ifndef SCRIPTORIUM_SEGMENT_STORE_H_
 #define SCRIPTORIUM_SEGMENT_STORE_H_
 
@@ -69,8 +71,8 @@ class SegmentStore {
   bool Exists(uint64_t number) const;
   // Returns OK once disk space is reserved for all segments up to `number`, or an error if the disk is full.
   Status SpaceFor(uint64_t number);
-  // Returns OK, or why no new segment can be made. When the result changes, the callback set by OnSpace() is called,
-  // possibly on another thread.
+  // Returns the error that prevents new segments, such as a full disk, or OK if there is none. When the result changes,
+  // the callback set by OnSpace() is called, possibly on another thread.
   Status space() const;
   void OnSpace(std::function<void()> callback);
   // Like space(), but returns OK if segment `number` exists and the last attempt to open it did not fail.
@@ -97,11 +99,12 @@ class SegmentStore {
   }
   // Asks the background thread to make the segment, and returns without waiting.
   void PrepareAhead(uint64_t number);
-  // Call this when all blocks of a full segment are durable. Its trailer and the sector checksums are written later.
+  // Call this when all blocks of a full segment are durable. The background thread then writes the segment's trailer
+  // and the checksums of its sectors, `sums`.
   void Finish(const Trailer& trailer, std::unique_ptr<SectorSums> sums);
   // Frees all segments below `number` in the background. The journal record that made them unneeded must be durable.
   void Release(uint64_t number);
-  // True if the segment is unneeded. Its file may already be reused for new data, so discard what was read from it.
+  // True if Release() has covered this segment. Its file may already hold new data, so discard what was read from it.
   bool Released(uint64_t number) const;
   // Call this after writing a block. Within about a second, the background thread then checks that the directory and
   // all needed files still exist. If not, it calls the callback of OnLost().
@@ -170,7 +173,7 @@ class SegmentStore {
   bool preparing_ = false;         // True while a thread makes a segment.
   bool reserving_ = false;         // True while a thread reserves disk space.
   std::deque<uint64_t> reserved_;  // Numbers of the free segments that will become the next segments.
-  // True if the last attempt to make a segment ran out of a resource, although disk space had been reserved for it.
+  // True if the last attempt to make a segment ran out of disk space, descriptors or memory in step 2.
   bool reservation_failed_ = false;
   uint64_t next_new_free_segment_ = kFirstNewFreeSegment;
   struct Finished {

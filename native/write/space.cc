@@ -6,8 +6,9 @@
 namespace scriptorium {
 namespace {
 
+// The reserve has room for this many blocks of the smallest size, `alignment` bytes. But it takes at most 1/8 of the
+// segment, because a small segment would otherwise have no room left for log entries.
 constexpr uint64_t kReservedBlocks = 256;
-// The reserve takes at most 1/8 of a segment. Otherwise a small segment would have no room left for log entries.
 constexpr uint64_t kLargestShare = 8;
 
 }  // namespace

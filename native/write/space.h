@@ -15,8 +15,8 @@ class Space {
  public:
   using Clock = std::chrono::steady_clock;
 
-  // Records the result of an attempt to write or to make a segment. Returns true if a shortage has begun or ended.
-  // An error that is not a shortage only delays the next attempt.
+  // Records `made`, the result of an attempt to write or to make a segment. Returns true if a shortage has begun or
+  // ended. Any other kind of error neither begins nor ends a shortage, but delays the next attempt during one.
   bool Tried(const Status& made, Clock::time_point now);
   // Call this after disk space was freed. The next attempt is then due immediately.
   void Freed();

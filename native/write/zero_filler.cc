@@ -13,7 +13,8 @@ namespace {
 // A piece becomes due at most once per this many blocks. Larger, rarer pieces made the slowest block writes slower.
 constexpr uint32_t kBlocksPerPiece = 10;
 // Bytes of zeros to write for each 100 bytes of small blocks. The next segment is created when the current segment is a
-// quarter full, and must be zeroed while the other three quarters are written. So this must exceed 100 / (3/4) = 133.
+// quarter full. So a whole segment of zeros must be written while blocks fill three quarters of a segment, and this
+// value must exceed 100 / (3/4) = 133.
 constexpr uint32_t kZerosPercent = 160;
 // Minimum size of a piece in the current segment. Each such piece changes the file's metadata, which the next block's
 // write must then flush. The minimum size keeps these extra flushes rare.

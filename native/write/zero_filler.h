@@ -3,8 +3,8 @@
 // A new segment is only reserved disk space: a hole, which reads as zeros. A durable write into a hole also changes the
 // file's metadata, and so costs a second flush. Writing zeros first avoids that flush, but every byte is then written
 // twice, which pays off only for small blocks. So each small block adds to a budget of zeros to write. The segment
-// store's background thread spends the budget; one write of zeros is called a piece. Each piece goes into the first
-// hole after the end of the log: in the current segment, or else in the next one.
+// store's background thread spends the budget, one write at a time. Such a write is called a piece. Each piece goes
+// into the first hole after the end of the log: in the current segment, or else in the next one.
 //
 // Zeros only replace holes, so they never change what a file reads as, and recovery need not know about them. The only
 // danger is that a piece overwrites a block. So the writer calls Reserve() before it writes each block.
@@ -24,16 +24,17 @@ namespace scriptorium {
 
 class ZeroFiller {
  public:
-  // Blocks are small if their average size is below this.
+  // Blocks add to the budget of zeros only while their average size is below this.
   static constexpr uint32_t kLargeBlockBytes = 32 << 10;
-  // Pieces start at least this far after the end of the log, so that the log does not reach a piece in mid-write.
+  // A piece starts at least this far after the end of the log, so that it is normally written before blocks reach it.
   static constexpr uint32_t kGapBytes = 512 << 10;
 
   // `end` is where the log ends now. `on_free` is called, on any thread, when a refused Reserve() can be retried.
   ZeroFiller(SegmentStore& segments, Position end, std::function<void()> on_free)
       : segments_(segments), on_free_(std::move(on_free)), reserved_(end) {}
 
-  // Forbids zeros before `end`. Returns false if a piece is being written there right now.
+  // Reserves the space up to `end` for blocks, so that no new piece starts there. Returns false if a piece is being
+  // written there right now. The caller must then wait with its block.
   bool Reserve(Position end);
   // Blocks until the piece that made Reserve() return false is written.
   void AwaitPiece();

@@ -42,7 +42,10 @@ export const systemClock: Clock = {
   },
 };
 
-/** `setStallAwareTimeout` waits in steps of this length. A stall, however long, therefore counts as only one step. */
+/**
+ * `setStallAwareTimeout` divides its wait into timers of at most this length, and counts each timer at its nominal
+ * length. A stall delays only one of these timers, so even a long stall uses up at most this much of the timeout.
+ */
 const LONGEST_TURN_MILLIS = 50;
 
 /**

@@ -16,7 +16,7 @@ export class LineOutput {
   #waitingBytes = 0;
   #writing: Buffer | null = null;
   #dropped = 0;
-  /** True if only part of a line was written. The next line must then start with a line break. */
+  /** True if a write stopped in the middle of a line. If the rest is lost, the next write starts with a line break. */
   #lineIsOpen = false;
 
   /** `descriptor` must be non-blocking (see `withoutBlocking`): a write to a full pipe then fails with EAGAIN. */
@@ -103,7 +103,7 @@ export function restoreNonBlocking(): void {
 
 /**
  * Returns a non-blocking descriptor for the same output. A pipe or terminal is opened a second time for this, because
- * the shell shares the original descriptor and expects it to block. A regular file is returned unchanged.
+ * the shell shares the original descriptor and expects it to block. For a regular file, returns `descriptor` itself.
  */
 function withoutBlocking(descriptor: number): number {
   if (fstatSync(descriptor).isFile()) return descriptor;

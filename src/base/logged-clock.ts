@@ -9,11 +9,14 @@
 import type { Clock } from './clock.ts';
 
 /**
- * The scribes' reports are slightly old when they arrive, so the local clock is more precise. It is used as long as it
- * is within this distance of the time that the scribes agree on.
+ * The local time of day is used as long as it is within this distance of the time that the scribes agree on. A correct
+ * local clock is the more precise of the two, because the scribes' reports are slightly old when they arrive.
  */
 const NEAR_MILLIS = 1000;
-/** If the scribes' time appears to go back by at most this much, their reports may only have been delayed. */
+/**
+ * A delayed report makes a scribe's time look earlier than it is. So if the reports put this clock ahead by at most
+ * this much, it is corrected gradually. A larger difference is corrected in one step.
+ */
 export const MAX_DELAY_MILLIS = 10_000;
 /** A clock that is ahead runs slower by this fraction. */
 const SLEW = 0.1;
@@ -31,13 +34,19 @@ export class LoggedClock {
   readonly #clock: Clock;
   /** True if `clock` alone decides the time and the scribes are ignored. Tests that move the time set this. */
   readonly isOverridden: boolean;
-  /** The agreed time of day minus the monotonic time `Clock.now`. This difference is constant as time passes. */
+  /**
+   * The time of day that the scribes agree on, minus the monotonic time `Clock.now`. Adding it to `Clock.now` gives the
+   * agreed time at any later moment.
+   */
   #offset = Number.NEGATIVE_INFINITY;
   /** The highest `#offset` that the scribes' last reports allow. */
   #latestOffset = Number.POSITIVE_INFINITY;
   /** The `Clock.now` of the last call of `bound`. */
   #boundedAt = 0;
-  /** Becomes true when a majority of the scribes has reported its time, or when `stamp` is first called. */
+  /**
+   * Whether `#offset` is in use. Becomes true when a majority of the scribes has reported its time, or when `stamp` is
+   * first called.
+   */
   #isSet = false;
   /** The latest timestamp in the log. `#loggedAt` is the `Clock.now` at which this worker created or received it. */
   #loggedMillis = Number.NEGATIVE_INFINITY;

@@ -5,8 +5,9 @@ import { ScriptoriumError } from './errors.ts';
 export { RUNTIME };
 
 /**
- * Throws unless this process is Node.js with the native addon, which scribes and workers need. Leases need the addon's
- * clock, which counts suspended time. Limiting a state machine's memory needs Node's worker threads.
+ * Throws unless this process is Node.js with the native addon, which scribes and workers need. The addon provides the
+ * clock for leases, which must keep running while the computer is suspended. Node.js provides the worker threads with
+ * which a state machine's memory is limited.
  */
 export function checkServerRuntime(): void {
   if (RUNTIME !== 'Node.js')

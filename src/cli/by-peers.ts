@@ -23,8 +23,8 @@ const NAMES = {
 };
 
 /**
- * The settings that this file needs. The public address is `--address` in the command `node`, and `--advertise` in the
- * commands `scribe` and `worker`.
+ * The command-line settings that this file needs. Two flags give the address at which peers reach this process:
+ * `--address` in `scriptorium node`, and `--advertise` in `scriptorium scribe` and `scriptorium worker`.
  */
 type Given = Pick<Plan, 'peers' | 'listen'> &
   Readonly<Record<'secretFile' | 'admin', string | undefined>> &
@@ -44,8 +44,8 @@ export async function startByPeers(
   const [name, address] = 'address' in given ? ['--address', given.address] : ['--advertise', given.advertise];
   const secret = secretFile === undefined ? null : await Secret.read(secretFile);
   await waitForAddresses([listen, admin], log);
-  // As process 1 of a container, we would ignore any signal without a handler. So install the handlers before waiting
-  // for the peers.
+  // In a container this may be PID 1, and Linux drops signals for which PID 1 has no handler. So install the handlers
+  // before the wait for the peers, which could otherwise not be interrupted.
   const stopSignal = waitForStopSignal();
   const servers = await Servers.start({
     ...roles,

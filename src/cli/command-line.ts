@@ -43,8 +43,8 @@ async function commandsFor(args: readonly string[], environment: NodeJS.ProcessE
     parseCommandLine(called, args, environment);
     return called;
   } catch {
-    // The settings file may have a table for another command, such as [members-add]. The parser rejects tables of
-    // commands that are not loaded, so load all commands.
+    // The settings file may have a section for another command, such as [members-add]. The parser rejects the section
+    // of a command that is not loaded, so load all commands.
     return await loadCommands();
   }
 }

@@ -30,9 +30,9 @@ export const print = (text: string): void => {
 };
 
 /**
- * Makes standard output and standard error discard text instead of blocking when their pipe is full. Servers call this,
- * because a stalled reader of their output must not stop them. All other commands block as usual, so that no text is
- * lost with `| less`.
+ * Makes standard output and standard error discard text instead of blocking when their pipe is full. The commands that
+ * run a server call this, because a stalled reader of their output must not stop the server. All other commands block
+ * as usual, so that no text is lost with `| less`.
  */
 export function printWithoutWaiting(): void {
   for (const [stream, descriptor] of [[process.stdout, 1] as const, [process.stderr, 2] as const]) {

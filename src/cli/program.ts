@@ -133,6 +133,7 @@ export function parseFlags(commands: readonly Command[], args: readonly string[]
     .exitOverride()
     .configureOutput({ writeOut: (piece) => (text += piece), writeErr: () => {}, outputError: () => {} });
   const choose = (chosen: GivenFlags) => (given = chosen);
+  // If the first argument is a known word, declare only that word's commands. Otherwise declare all, for the help.
   const called = FIRST_WORDS.filter(({ word }) => word === args[0]);
   for (const { heading, word, summary, hidden = false } of called.length > 0 ? called : FIRST_WORDS) {
     const added = program.commandsGroup(heading).command(word, { hidden }).description(summary);

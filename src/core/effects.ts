@@ -53,9 +53,9 @@ interface LinkEvents {
 
 export type ScribeEvent =
   | LinkEvents[keyof LinkEvents]
-  /** An append that the journal has no room for (S27). It only tells the scribe that the leader is alive. */
+  /** An append that is not stored because the journal is full (S27). It still shows that the leader is alive. */
   | { readonly kind: 'unstored'; readonly from: PeerKey; readonly message: Append }
-  /** All records up to number `write` are durable. `Persist` records are numbered from 1 after each start. */
+  /** All `Persist` records up to number `write` are durable. Their numbers begin at 1 whenever the scribe starts. */
   | { readonly kind: 'durable'; readonly write: number; readonly fsyncMicros: number }
   /** The journal cannot read the entries from index `from` to index `to` from disk (R29). */
   | { readonly kind: 'damaged'; readonly from: Index; readonly to: Index }
@@ -177,7 +177,10 @@ export interface WorkerEffects {
    * that covers this index.
    */
   readonly outdatedBy: Index | null;
-  /** True if the role, term, leader or configuration changed, or if the worker stopped waiting for a leader. */
+  /**
+   * True if the role, term, leader or configuration changed, or if the worker no longer expects to find a leader soon
+   * (`awaitsLeader`).
+   */
   readonly changed: boolean;
 }
 
@@ -197,14 +200,15 @@ export interface WorkerOptions {
   readonly electionTimeoutMinMillis: number;
   readonly electionTimeoutMaxMillis: number;
   /**
-   * How long a candidate that has no log entries yet waits for answers from all scribes, not only from a quorum. If
-   * disks have lost data, a scribe outside the quorum may be the only one that still has a committed entry (R31). Must
-   * be below the minimum election timeout. 0: no wait.
+   * How long a worker without log entries waits for all scribes, and not only a quorum, to answer its election probe.
+   * If disks have lost data, a scribe outside the quorum may be the only one that still has a committed entry (R31).
+   * Must be below the minimum election timeout. 0: no wait.
    */
   readonly hearingMillis: number;
   /**
    * A candidate that knows no leader raises the term by a random amount from 1 to `termSpread`. Scribes restored from
-   * old copies may have forgotten the latest terms, so always adding 1 could give two leaders the same term (R2).
+   * old copies may have forgotten the latest terms and their votes in them. A candidate that always added 1 could then
+   * win a term that another worker has already led (R2).
    */
   readonly termSpread: number;
   /** The lease that a leader requests from scribes, in milliseconds (R22). 0: every read asks a quorum. */
@@ -226,8 +230,8 @@ export interface WorkerOptions {
   /** Maximum number of learners that the leader sends the log to. The other learners read the log from scribes. */
   readonly maxFedLearners: number;
   /**
-   * While the log grows by at most this many bytes between two heartbeats, the leader also sends committed batches to
-   * the learners beyond `maxFedLearners`.
+   * Learners beyond `maxFedLearners` normally read the log from scribes. But while the log is quiet, the leader sends
+   * them committed batches too. The log is quiet if it grows by at most this many bytes between two heartbeats.
    */
   readonly quietLogBytes: number;
   /** Maximum bytes of unapplied entries. Above this limit, proposals are refused and catch-up reads pause. */
@@ -272,7 +276,7 @@ export interface FastPathGrant {
   readonly durable: number;
   readonly acknowledged: number;
   readonly commit: number;
-  /** The leader's newest round of read index requests. A reply repeats it, to confirm that the leader still leads. */
+  /** The number of the leader's newest ReadIndex round. Replies repeat it, to confirm that the leader still leads. */
   readonly round: number;
   readonly fsyncMicros: number;
   /** The lease that the scribe grants this leader now, and the longest lease that it would grant. */

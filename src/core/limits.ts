@@ -34,7 +34,10 @@ export const MAX_TERM_JUMP = 2 ** 32;
 /** Upper limit on the election timeout, in milliseconds. Any leader that is silent for this long may be replaced. */
 export const MAX_LEADER_TIMEOUT_MILLIS = 60_000;
 
-/** Maximum number of concurrent catch-up reads. It applies to each worker, and on a scribe to each peer. */
+/**
+ * Maximum number of concurrent reads with which a worker fetches the entries that it lacks. A scribe also serves at
+ * most this many such reads to each peer at a time.
+ */
 export const MAX_CATCH_UP_READS = 4;
 
 /**

@@ -21,9 +21,9 @@ export type Match =
     };
 
 /**
- * Compares `batches`, which follow the entry `prev` in the leader's log, with the follower's `log`. That log is
- * truncated only at an entry whose term differs from the leader's (R12), never just because it extends beyond
- * `batches`. The message may be old, and the follower may already have acknowledged the later entries.
+ * Compares `batches`, which follow the entry `prev` in the leader's log, with the follower's `log`. The follower's log
+ * is truncated only at an entry whose term differs from the leader's (R12). Entries that merely lie beyond `batches`
+ * stay, because this append may be an old, delayed one, and the follower may since have acknowledged those entries.
  */
 export function matchBatches(log: TermMap, prev: EntryId, batches: readonly Batch[]): Match {
   const through = batches.length === 0 ? prev.index : lastIndex(batches[batches.length - 1] as Batch);

@@ -6,7 +6,8 @@
  *             →  {target, outgoing: voters}  joint configuration: every decision needs a quorum of both sets
  *             →  {target}
  *
- * Each entry contains the goal of the change, so that a new leader can complete the change.
+ * Here `voters` is the set of scribes before the change, and `target` is the set after it. Each entry contains the
+ * target, so that a new leader can complete the change.
  */
 import { assert } from './assert.ts';
 import { MAX_SCRIBES } from './limits.ts';
@@ -24,11 +25,17 @@ export type MembershipChange =
   /** Replace a scribe with a scribe on a new disk, which may keep the name (R26). Also changes a scribe's address. */
   | { readonly kind: 'replace'; readonly scribeId: ScribeId; readonly member: ScribeMember }
   | { readonly kind: 'quorums'; readonly quorums: QuorumChoice }
-  /** Set the archive, or turn it off with null. After either change, servers of protocol 18 cannot take part. */
+  /**
+   * Set the archive, or turn it off with null. Once a cluster has had an archive, all its servers need protocol version
+   * 19 or later, even after the archive is turned off.
+   */
   | {
       readonly kind: 'archive';
       readonly archive: ArchiveSetting | null;
-      /** @internal Set only by the leader, to update `Configuration.coldThrough` without changing the archive. */
+      /**
+       * @internal Set only by the leader. The change then leaves the archive setting alone, and only updates the cold
+       * mark (`Configuration.coldThrough`).
+       */
       readonly coldThrough?: number;
     };
 
@@ -50,7 +57,10 @@ const sameMember = (left: ScribeMember, right: ScribeMember): boolean =>
 const sameSet = (left: readonly ScribeMember[], right: readonly ScribeMember[]): boolean =>
   left.length === right.length && left.every((member) => right.some((other) => sameMember(member, other)));
 
-/** Undefined means `majority`. It never equals a fixed size, because only a majority follows the number of scribes. */
+/**
+ * Compares quorum sizes, where undefined stands for `majority`. A majority never equals fixed sizes, not even 2 of 3,
+ * because only a majority adapts when the number of scribes changes.
+ */
 const sameQuorums = (left: Quorums | undefined, right: Quorums | undefined): boolean =>
   left?.commit === right?.commit && left?.vote === right?.vote;
 
@@ -141,8 +151,9 @@ function planArchive(configuration: Configuration, archive: ArchiveSetting | nul
 }
 
 /**
- * Plans a change of `coldThrough`, which lets scribes delete data blobs that the archive holds. This is allowed during
- * a change of the voters, because such a change may take hours, and the disks could fill up in that time.
+ * Plans a change of the cold mark, `coldThrough`. Scribes may delete the data blobs up to that id, because the archive
+ * holds them. The mark may move even during a change of the voters, which can take hours: if the mark had to wait, the
+ * disks could fill up.
  */
 function planEviction(configuration: Configuration, archive: ArchiveSetting | null, coldThrough: number): Plan {
   if (!keepsStore(configuration, archive)) return refused('the cluster now uses a different archive');
@@ -152,7 +163,10 @@ function planEviction(configuration: Configuration, archive: ArchiveSetting | nu
   return { kind: 'append', configuration: { ...rest, ...(coldThrough > 0 && { coldThrough }) } };
 }
 
-/** True if `change` sets an address or `coldThrough`. Either takes one entry, even during a change of the voters. */
+/**
+ * True if `change` only sets a scribe's address or the cold mark. Such a change needs just one log entry, and is
+ * allowed even while the voters are changing.
+ */
 export const isSingleEntryChange = (configuration: Configuration, change: MembershipChange): boolean =>
   change.kind === 'archive' ? change.coldThrough !== undefined : moved(configuration, change) !== null;
 

@@ -40,9 +40,9 @@ export interface ProbeReply {
   readonly tail: EntryId;
   /** The last entry that was dropped from the start of the scribe's log. */
   readonly logStart: EntryId;
-  /** The highest entry that the scribe knows to be committed, or `ORIGIN` if it knows none. */
+  /** The highest entry that the scribe knows to be committed, or `ORIGIN` (index 0) if it knows none. */
   readonly commit: EntryId;
-  /** The newest configuration that the scribe knows. Empty, with the id `ORIGIN`, if it is unreadable on the disk. */
+  /** The newest configuration that the scribe knows. If the scribe cannot read it, an empty one with id `ORIGIN`. */
   readonly configuration: LoggedConfiguration;
   /** The leader of the scribe's term, and the time since its last message. Null if no such leader has made contact. */
   readonly leader: { readonly identity: WorkerIdentity; readonly term: Term; readonly silentMillis: number } | null;
@@ -88,7 +88,10 @@ export interface Append {
   readonly prev: EntryId;
   readonly batches: readonly Batch[];
   readonly commit: Index;
-  /** The number of the leader's newest ReadIndex round. A scribe repeats it to confirm that the sender leads (R19). */
+  /**
+   * Before it serves a read, the leader confirms that it still leads, in numbered rounds (ReadIndex). This is the
+   * number of its newest round. A scribe gives its confirmation by repeating the number in its reply (R19).
+   */
   readonly round: number;
   /**
    * If true, the follower replies immediately, without waiting until the batches are durable. The leader needs such a
@@ -104,7 +107,7 @@ export interface Append {
 export interface AppendReply {
   readonly kind: 'appendReply';
   readonly term: Term;
-  /** Incarnation (id of the worker process) of the leader that this reply is for. */
+  /** The incarnation of the leader that this reply is for. */
   readonly incarnation: Incarnation;
   /** From a scribe: its last durable entry that is also in the leader's log (R14). From a learner: its last entry. */
   readonly durable: EntryId;
@@ -130,9 +133,9 @@ export interface CommitConflict {
 }
 
 /**
- * Asks a scribe for its durable entries after `prev`, up to the entry `asOf`. The scribe sends entries only if its log
- * contains both. Containing `prev` ensures that the entries continue the reader's log (R6). Containing `asOf` ensures
- * that they come from the log that the reader wants, and not from a different leader's log (R16).
+ * Asks a scribe for its durable entries after `prev`, up to the entry `asOf`, or up to the end if `asOf` is null. The
+ * scribe sends entries only if its log contains both. If it contains `prev`, the entries continue the reader's log
+ * (R6). If it contains `asOf`, they come from the log that the reader wants, not from another leader's log (R16).
  */
 export interface Read {
   readonly kind: 'read';
@@ -151,7 +154,7 @@ export interface ReadReply {
    * - `entries`: `batches` follow `prev`, and are empty if the log ends there. The first batch may also contain `prev`.
    * - `conflict`: the scribe's log does not contain `prev`. Retry from `hint`.
    * - `gone`: the entries were dropped from the start of the log.
-   * - `unable`: the scribe is busy, or its log may be outdated.
+   * - `unable`: the scribe cannot answer now, for example because it is busy, or its log does not contain `asOf`.
    * - `unknown`: the entry after `prev` is damaged on the scribe's disk (R29).
    */
   readonly outcome: 'entries' | 'conflict' | 'gone' | 'unable' | 'unknown';
@@ -177,8 +180,10 @@ export interface Fetch {
 }
 
 /**
- * A worker sends the newest configuration to a server that cannot learn it from its own log. That is a follower that is
- * far behind, or a scribe that is new, was removed (R27), or cannot read its own copy of the configuration.
+ * A worker sends the newest configuration to a server that cannot learn it from its own log. The receiver is one of:
+ * - a follower that is far behind;
+ * - a scribe that is new, or was removed (R27);
+ * - a scribe that cannot read its own copy of the configuration.
  */
 export interface ConfigurationNotice {
   readonly kind: 'configurationNotice';
@@ -212,7 +217,10 @@ interface LeaderNotice {
 /** Scribe to every connected worker: the scribe's link to the leader has closed (R9). */
 export interface LeaderGone {
   readonly kind: 'leaderGone';
-  /** Workers start elections one after another. This is the receiver's turn, from 0. All scribes agree on the order. */
+  /**
+   * The workers take turns to start an election, in an order on which all scribes agree. This is the receiver's
+   * position in that order, counted from 0.
+   */
   readonly turn: number;
   readonly answer: ProbeReply;
 }

@@ -23,8 +23,8 @@ export function whyNotQuorums({ commit, vote }: Quorums, size: number): string |
       `with ${size} scribes, a vote quorum of ${vote} and a commit quorum of ${commit} may have no scribe in common; ` +
       `use a vote quorum of at least ${size + 1 - commit}`
     );
-  // Together with the check above, `vote >= commit` makes a vote quorum a majority. With a minority, two candidates
-  // could win the same election.
+  // The check above ensures `vote + commit > size`. With `vote >= commit`, it follows that `2 * vote > size`, so a vote
+  // quorum is a majority. Otherwise two candidates could win the same election.
   if (vote < commit)
     return `the vote quorum (${vote}) must not be below the commit quorum; use a vote quorum of at least ${commit}`;
   return null;
@@ -72,9 +72,13 @@ function reachedIn(set: Voters, value: (storageUuid: StorageUuid) => number): nu
 
 /**
  * Estimates the true time of day from the voters' clocks, in a way that tolerates a minority of wrong clocks. A
- * majority of the clocks shows `earliest` or later, and a majority shows `latest` or earlier. Both bounds are infinite
- * if too few clocks are known. A commit quorum would not do in place of the majority, because it may be a single
- * scribe. If there is only one voter, the worker's own clock `ownMillis` counts as a second clock.
+ * majority of the clocks shows `earliest` or later, and a majority shows `latest` or earlier. For example, the clocks
+ * 100, 102 and 900 give 102 for both bounds. If the third clock is unknown, the bounds are 100 and 102. If fewer than a
+ * majority are known, both bounds are infinite.
+ *
+ * This uses a majority rather than a commit quorum, because a commit quorum may be a single scribe.
+ * @param ownMillis - The worker's own clock. It counts as a second clock if there is only one voter.
+ * @param millisOf - Returns the time on a scribe's clock, or null if it is unknown.
  */
 export function timeBoundsOf(
   configuration: Configuration,

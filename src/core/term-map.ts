@@ -86,9 +86,9 @@ export class TermMap {
   }
 
   /**
-   * Given the id of an entry in another log, returns the index from which to truncate this log so that it no longer
-   * conflicts with that entry. Returns null if there is no conflict. The result is the start of the first run that has
-   * a term above `term`, or that extends to `index` or beyond.
+   * Returns the index from which to truncate this log, so that what remains could precede the given entry of another
+   * log. An entry cannot precede it if it has a higher term than `term`, or is at `index` or beyond. The result is the
+   * start of the first run with such an entry. Returns null if there is none, or if this log has the given entry.
    */
   firstAgainst({ index, term }: EntryId): Index | null {
     const found = this.#runs.find(
@@ -107,8 +107,11 @@ export class TermMap {
 
   /**
    * Returns the last entry that this log may share with another log that contains the entry `id`. That is the last
-   * entry whose index and term are both at most those of `id`, or else `base`. The hint skips whole terms, so finding
-   * the common part of two logs takes one round trip per term instead of one per entry (R18).
+   * entry whose index and term are both at most those of `id`, or else `base`.
+   *
+   * For example, if entries 1 to 5 have the terms 1 1 3 3 3, and `id` is entry 5 of term 2, the result is entry 2.
+   * Because whole terms are skipped, two servers find the common part of their logs with one round trip per term
+   * instead of one per entry (R18).
    */
   hintFor(id: EntryId): EntryId {
     const index = Math.min(id.index, this.#tail.index);

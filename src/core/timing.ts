@@ -20,7 +20,10 @@ interface Bounds {
 export const ELECTION_TIMEOUT_MILLIS = 300;
 export const ELECTION_TIMEOUT_BOUNDS: Bounds = { min: 100, max: MAX_LEADER_TIMEOUT_MILLIS };
 export const HEARTBEAT_BOUNDS: Bounds = { min: 10, max: MAX_LEADER_TIMEOUT_MILLIS / 3 };
-/** An election timeout spans 5 heartbeats by default and at least 3, so that one may be late and one may be lost. */
+/**
+ * An election timeout is 5 heartbeat intervals by default. It must be at least 3, so that one heartbeat can be lost and
+ * the next can be late without causing an election.
+ */
 const HEARTBEATS = 5;
 const MIN_HEARTBEATS = 3;
 
@@ -43,9 +46,9 @@ export interface WorkerTiming {
 }
 
 /**
- * Checks a scribe's timing options, and fills in the defaults. `term` is the term on the scribe's disk. A scribe that
- * starts must assume that it granted a lease just before it stopped (R10). In term 1 it need not, because that term
- * has no leader.
+ * Checks a scribe's timing options, and fills in the defaults.
+ * @param term - The term on the scribe's disk. A starting scribe must assume that it granted a lease just before it
+ * stopped (R10). The exception is a scribe that is still in term 1: no worker leads in that term, so it has no lease.
  */
 export function scribeTiming(settings: ScribeTiming, term: Term): ScribeOptions {
   return {

@@ -67,21 +67,25 @@ export interface DataBlobRange {
   readonly length: number;
 }
 
-/** True for batches that carry what clients propose. Any other batch is a single entry for the cluster's own use. */
+/**
+ * True for the kinds of batch that carry the clients' load. A batch of any other kind is a single entry for the
+ * cluster's own use.
+ */
 export const isLoad = (kind: BatchKind): boolean => kind === 'command' || kind === 'synthetic' || isBulk(kind);
 
-/** Identifies the code of a state machine by the hash of its bundle, or by its version, as 32 hex digits. */
+/** Identifies the code of a state machine. */
 export interface MachineCode {
   /**
    * The file from which the bundle was made. It appears in messages, and helps to find the file for a code upgrade. It
    * is not part of the code's identity. For an engine or a built-in state machine, this is its name.
    */
   readonly file: string;
-  /** 32 hex digits. */
+  /** The hash of the code's bundle, or a value that is derived from the code's version: 32 hex digits. */
   readonly hash: string;
   /**
-   * Set if an operator has upgraded to this code by hand. Workers automatically deploy the code that they were started
-   * with, which would undo that upgrade. So this lists the replaced code, which they must not deploy again.
+   * Set if an operator has upgraded to this code by hand. It lists the code that the operator has replaced. Workers
+   * automatically deploy the code that they were started with, but not if it is in this list, because that would undo
+   * the operator's upgrade.
    */
   readonly overrides?: readonly MachineCode[];
 }
@@ -106,11 +110,14 @@ export type ReplayNote =
    * leader applies the entries that follow.
    */
   | { readonly kind: 'mark'; readonly nodeMajor: number }
-  /** The state hash that the leader computed at the mark in the entry `index`. */
+  /**
+   * The state hash that the leader computed at the mark in the entry `index`. `results` is a checksum of the results of
+   * all commands so far. `digest` is what the state machine's `digest` method returned, or null if it has none.
+   */
   | { readonly kind: 'stateHash'; readonly index: Index; readonly results: number; readonly digest: string | null }
   /**
-   * A leader on another version of Node.js is taking over, and that version might compute other results from old
-   * entries. Workers on the new version must restore the snapshot at `index`, and not replay the entries up to it.
+   * A leader that runs another version of Node.js is taking over. That version might compute different results from the
+   * old entries. So workers on the new version must restore the snapshot at `index` instead of replaying up to there.
    */
   | { readonly kind: 'snapshot'; readonly index: Index }
   /** The state hash of an engine: hashes of part of its state before this entry, in the engine's own format. */
@@ -127,12 +134,16 @@ export interface RestoreMark {
 /** In place of a `MachineCode.hash`: matches any code with the same file name. */
 export const ANY_HASH = '0'.repeat(32);
 
-/** True for the code upgrade that comes before any command, and only says which state machine the log is for. */
+/**
+ * True for the naming command: a special code upgrade that comes before all commands of a log, and records which state
+ * machine the log is for. It replaces no code, so it has ANY_HASH as the hash of `from`.
+ */
 export const isNamingCommand = ({ from }: CodeUpgrade): boolean => from.hash === ANY_HASH;
 
 /**
- * How much memory a state machine's state uses. The limit is either the heap's or the container's. With the container's
- * limit, the use also includes the rest of the process, and the copy of the state that a snapshot needs.
+ * How much memory a state machine's state uses. There are two limits, the heap's and the container's, and this
+ * describes the one that is closer to being reached. Against the container's limit, the rest of the process counts too,
+ * and so does the copy of the state that a snapshot needs.
  */
 export interface MemoryUse {
   /** The fraction of `limitBytes` that is needed. The state machine dies shortly before this reaches 1. */
@@ -218,7 +229,10 @@ export interface Voters {
 export interface Configuration extends Voters {
   /** Set during a membership change: the previous voters. Every decision then also needs a quorum of them. */
   readonly outgoing?: Voters;
-  /** The voters after a membership change. Set only while newly added scribes still copy the log. */
+  /**
+   * The voters that a membership change is heading for. Set only in the first phase of the change, while the newly
+   * added scribes still copy the log and do not vote.
+   */
   readonly target?: Voters;
   /** Where the cluster archives its log; absent if it does not. */
   readonly archive?: ArchiveSetting;
@@ -228,13 +242,13 @@ export interface Configuration extends Voters {
    */
   readonly coldThrough?: number;
   /**
-   * Set once the archive has been turned off. The log and the snapshots still hold data from the time of the archive,
-   * so servers still need protocol version 19 or later.
+   * Set once the archive has been turned off. It keeps out servers with a protocol version below 19, which cannot read
+   * the data that the log and the snapshots still hold from the time of the archive.
    */
   readonly hadArchive?: true;
   /**
-   * Set from a restore or a recovery until an archive is configured. The log holds a `RestoreMark`, so servers need
-   * protocol version 19 or later.
+   * Set from a restore or a recovery until an archive is configured. It keeps out servers with a protocol version below
+   * 19, which cannot read the `RestoreMark` in the log.
    */
   readonly wasRestored?: true;
 }

@@ -50,9 +50,9 @@ export function describeRisk(voters: Voters, { zone, scribes, commitsAlone }: Zo
 }
 
 /**
- * Returns a text that says how `change` would make the loss of a zone worse than it is now, or null if it would not. A
- * change that leaves a risk as it is passes, so that a bad layout can be fixed step by step. Also returns null if the
- * change would be refused anyway, or is already done.
+ * Returns a text that says how `change` would make the loss of a zone worse than it is now, or null if it would not.
+ * An existing risk that does not grow is accepted, so that a bad layout can be fixed step by step. Also returns null if
+ * the change is already done, or would be refused for another reason.
  */
 export function whyWorse(configuration: Configuration, change: MembershipChange, zoneOf: ZoneOf): string | null {
   const plan = planChange(configuration, change);

@@ -72,7 +72,10 @@ export interface WorkerRole {
   readonly id?: string | undefined;
   /** The URL of the cluster's archive, if it has an archive. */
   readonly archive: string | undefined;
-  /** A new, empty cluster may start even though its archive holds the history of the clusters with these ids. */
+  /**
+   * A new, empty cluster normally does not start if its archive holds the history of an earlier cluster. These are the
+   * ids of the earlier clusters whose history does not prevent the start.
+   */
   readonly startEmptyBeside: readonly string[];
   start(place: WorkerPlace): Promise<WorkerNode>;
 }
@@ -151,8 +154,8 @@ export class Servers {
   /** `host:port` at which other nodes reach these servers. For a worker without an address, empty until it starts. */
   address: string;
   /**
-   * The most recent TLS credentials. While the cluster's id is unknown, they belong to no cluster. They are replaced
-   * with the scribe's credentials when the scribe starts, and with the worker's when the worker starts.
+   * The most recent TLS credentials. The first ones are made before the cluster's id is known, and so name no cluster.
+   * They are replaced with the scribe's credentials when the scribe starts, and with the worker's when that starts.
    */
   security: Security = LOOPBACK_ONLY;
   /** Resolves when all servers run. Rejects with the error that `failed` reports, or with CLOSED after `stop`. */
@@ -281,10 +284,12 @@ export class Servers {
     const hosts = [splitAddress(own.address).host];
     this.security = await peering.securityOf({ clusterId: NO_CLUSTER, role: 'scribe', id: own.scribeId }, hosts);
     const localVolume = { ...role, own, listen };
-    // A blank scribe without peers may be a wiped member of an existing cluster, whose peers were omitted by mistake.
-    // So if `mayBeMissed` is true, the scribe forms a new cluster only after no server of another cluster has connected
-    // to it for a while. A scribe that runs without a worker skips this wait if it lists itself as a peer. Its workers
-    // run separately, and would keep connecting on behalf of the old cluster until the new cluster is formed.
+    // A blank scribe without peers would form a new cluster alone. But it may be a wiped member of an existing cluster,
+    // whose peers were omitted by mistake. So if `mayBeMissed` is true, `form` first waits until no server of an
+    // existing cluster has connected for a while.
+    //
+    // A scribe without a worker can skip this wait by listing itself as a peer. It needs that way out: its workers run
+    // in other processes, and keep connecting on behalf of the old cluster, so the wait would never end.
     const isAlone = (this.#plan.worker === null ? this.#plan.peers : peering.others).length === 0;
     const mayBeMissed = given !== undefined && isAlone && peering.secret !== null;
     let formatted = await readVolume(role);

@@ -1,6 +1,6 @@
 /**
  * Executes the application's calls in the node's thread, and sends exactly one answer to each. The other end is
- * channel/caller.ts. Calls that arrive before the worker runs wait here, in order, until their deadline.
+ * channel/caller.ts. Calls that arrive before the worker has started wait here, in order, until their deadline.
  */
 import type { MessagePort } from 'node:worker_threads';
 import { systemClock } from '../base/clock.ts';
@@ -52,8 +52,8 @@ export class Callee {
   }
 
   /**
-   * Starts the calls in a frame from the application's thread. If the frame is large, its buffer is sent back for reuse
-   * once all write calls in the frame have ended.
+   * Starts the calls in a frame from the application's thread. A frame is one message that holds many calls
+   * (channel/frames.ts). If the frame is large, its buffer is sent back for reuse once all its write calls have ended.
    */
   receiveFrame(frame: Frame): void {
     const writes: Promise<void>[] = [];
@@ -90,7 +90,8 @@ export class Callee {
   }
 
   /**
-   * Proposes the commands of one call. The frame must stay intact until this resolves, because retries read from it.
+   * Proposes the commands of one call. The frame's buffer must not be reused until this resolves, because retries read
+   * the commands from that buffer.
    */
   #write(item: Received): Promise<void> {
     const { id, flags, count } = item;

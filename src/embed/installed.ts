@@ -9,8 +9,9 @@ import { ScriptoriumError } from '../base/errors.ts';
 import { VERSION } from '../base/version.ts';
 
 /**
- * Returns the URL of an installed file. `path` is relative to dist/src. Inside an application's bundle, throws
- * NOT_BUILT unless the same version of scriptorium is installed where the bundle can import it.
+ * Returns the URL of an installed file. `path` is relative to dist/src. If this code runs inside an application's
+ * bundle, the same version of scriptorium must be installed where the bundle can import it. Otherwise this function
+ * throws NOT_BUILT.
  */
 export function installedFile(path: string): URL {
   // A CommonJS bundle has no `import.meta.url`.

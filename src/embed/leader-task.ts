@@ -9,7 +9,7 @@ import { systemClock } from '../base/clock.ts';
 
 const FIRST_PAUSE_MILLIS = 100;
 const LONGEST_PAUSE_MILLIS = 10_000;
-/** A task that keeps running after its signal was aborted is reported at this interval. */
+/** If a task keeps running after its signal was aborted, an error is reported at this interval until the task ends. */
 const LINGER_MILLIS = 10_000;
 const LINGERS = 'the task is still running although its signal is aborted; it will not be called again until it ends';
 
@@ -57,8 +57,9 @@ export class LeaderTask {
   }
 
   /**
-   * Calls the task, and reports an error if the task keeps running after an abort. Such a task overlaps with the next
-   * leader's task. If it never ends, this node cannot run the task in any later term.
+   * Calls the task, and reports an error if the task keeps running after an abort. That is harmful in two ways. The
+   * task may run at the same time as the task on the new leader. And until it ends, this node cannot call the task
+   * again, even if it leads in a later term.
    */
   async #call(signal: AbortSignal, term: number): Promise<void> {
     const task = this.#task;

@@ -20,9 +20,11 @@ export async function sourceOf(machine: unknown, secret?: unknown, settings?: un
       'BAD_OPTION',
       'machine.settings: pass the settings as a separate option, as in startNode({ machine, settings })',
     );
+  // Only a built-in state machine has the option `version`. Such a machine is not bundled.
   if (options.version !== undefined && encodeSettings(settings) !== undefined)
     throw new ScriptoriumError('BAD_OPTION', `the state machine "${options.name}" takes no settings; leave them out`);
-  // If the application is bundled, its copy of NAMED_LOGS has a wrong module URL. Use the URL of the installed module.
+  // If a bundler has packed this package into the application, the application's copy of NAMED_LOGS has a wrong module
+  // URL. Use the URL of the installed module.
   if (options.name === NAMED_LOGS.name && options.version === NAMED_LOGS.version)
     return { ...options, module: NAMED_LOGS.module };
   if (options.version !== undefined && options.module instanceof URL) return options;

@@ -169,14 +169,14 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
 
   /**
    * Resolves when the cluster has formed and has a leader, and this node has caught up. Without `deadlineMillis` it
-   * waits as long as that takes. It then logs a warning that says what is missing, after 10 s and then every minute.
+   * waits indefinitely, and logs a warning that says what it is waiting for: first after 10 s, then every minute.
    * @example await node.ready({ deadlineMillis: 30_000 });
    * @throws DEADLINE_BEFORE_SEND or NO_QUORUM at the deadline, with what is missing; BAD_OPTION, CLOSED.
    */
   async ready(options: CallOptions = NO_OPTIONS): Promise<void> {
     checkCallOptions(options);
     const { signal, deadlineMillis } = options;
-    // `stop` must abort this wait, or `stop` itself would have to wait for peers that may never start.
+    // `stop` waits for calls in flight, so it must abort this call, which may be waiting for peers that never start.
     const own = new AbortController();
     const abort = (): void => own.abort(signal?.reason);
     const releases = [onAbort(signal, abort), this.onStop(abort)];
@@ -266,9 +266,9 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
 
   /**
    * Stops the node. First it ends `work`, `consume`, `follow`, `watch` and `whileLeader` without an error. It waits for
-   * their handlers, which may still make calls, and for the calls in flight. Then it refuses calls with CLOSED,
-   * transfers leadership and stops. If no other node takes over, this node spends up to 25 s on a snapshot before it
-   * stops. The port and the directory are free when the promise resolves.
+   * their handlers, which may still make calls, and for the calls in flight. Then it refuses new calls with CLOSED, and
+   * transfers leadership if it leads. If no other node takes over, this node spends up to 25 s on taking a snapshot
+   * before it stops. The port and the directory are free when the promise resolves.
    * @example process.once('SIGTERM', () => node.stop());
    * @throws BAD_OPTION.
    */

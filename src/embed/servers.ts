@@ -26,7 +26,7 @@ import type { NodeSettings } from './settings.ts';
 
 export type { NodeSettings, Servers };
 
-/** The option names to use in error messages. The command line shares those messages, but passes its own names. */
+/** How error messages spell the options. The command line produces the same messages with the names of its flags. */
 const NAMES: OptionNames = {
   directory: 'directory',
   address: 'address',

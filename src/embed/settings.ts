@@ -72,7 +72,7 @@ export interface NodeSettings
    */
   readonly allowBuffered?: boolean | undefined;
   /**
-   * For tests: when named logs flush their records from memory to data blobs.
+   * For tests: the size and the age at which named logs flush their records from memory to data blobs.
    * @internal
    */
   readonly flushing?: { readonly flushBytes?: number; readonly flushMillis?: number } | undefined;

@@ -38,7 +38,8 @@ export async function writeBuiltMachine(options: BuildMachineOptions): Promise<B
     refuseToReplace(declarations);
 
   const bundle = await bundleModule(pathToFileURL(source));
-  // A build does not run the module. Check its text instead, so that a wrong file is noticed before it is deployed.
+  // A build does not run the module, so check its text: it must use a runtime, such as that of typed machines, or have
+  // a default export. This way a wrong file is noticed before it is deployed.
   if ((await runtimeOf(bundle)) === null && !DEFAULT_EXPORT.test(bundle.text))
     throw new ScriptoriumError('BAD_OPTION', `${source} has no state machine; specify the module that exports yours`);
   await mkdir(dirname(out), { recursive: true });
@@ -48,8 +49,8 @@ export async function writeBuiltMachine(options: BuildMachineOptions): Promise<B
 }
 
 /**
- * Returns the text of the declaration file. `source` is the machine's path relative to that file. The import ends in
- * `.js`, because TypeScript resolves `seats.js` to `seats.ts` under all compiler settings.
+ * Returns the text of the declaration file. `source` is the machine's path relative to that file. A source such as
+ * `seats.ts` is imported as `seats.js`, because TypeScript resolves that form under all compiler settings.
  */
 function printDeclarations(source: string): string {
   const specifier = `${source.startsWith('../') ? '' : './'}${source.replace(/\.([cm]?)tsx?$/, '.$1js')}`;

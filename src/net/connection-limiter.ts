@@ -2,8 +2,8 @@
  * Limits the number of connections to a port, without letting one host lock the others out.
  *
  * A connection is unauthenticated until its peer has identified itself and the server has called `admit`. When the port
- * is full, a new connection evicts the oldest unauthenticated connection of the host that has the most of them.
- * Admitted connections are never evicted.
+ * is full, a new connection evicts an unauthenticated one. The limiter finds the host with the most unauthenticated
+ * connections, and evicts the oldest of them. Admitted connections are never evicted.
  */
 import type { Socket } from 'node:net';
 
@@ -44,7 +44,10 @@ export class ConnectionLimiter<T> {
     return this.#admittedConnections.size;
   }
 
-  /** Registers a new connection. Returns false if the port is full of admitted ones; the caller must then close it. */
+  /**
+   * Registers a new connection. Returns false if admitted connections take up the whole capacity. The caller must then
+   * close the new connection.
+   */
   enter(connection: T): boolean {
     if (this.size >= this.#options.capacity) {
       const first = this.#nextToEvict();

@@ -8,7 +8,7 @@ import { readFileSync } from 'node:fs';
  */
 const SHARES = { links: 1 / 2, protocol: 3 / 8, admin: 1 / 8 } as const;
 
-/** By default, half of all file descriptors are reserved for files and outgoing links, but at most this many. */
+/** By default, files and outgoing links get a reserve of half of all file descriptors, up to this number. */
 const MAX_RESERVE = 1024;
 export const MIN_CONNECTIONS = 4;
 

@@ -1,14 +1,17 @@
 /**
  * Inspects the first bytes of an incoming connection, so that a port can choose who serves the connection before any
- * handshake starts. The bytes show whether the dialler uses TLS, whether it wants the worker or the scribe of a shared
- * port, and whether it wants a native link (one that the C++ addon reads and writes).
+ * handshake starts. The bytes show:
+ * - whether the dialler uses TLS;
+ * - whether it wants the worker or the scribe, on a "shared port" that serves both;
+ * - whether it wants a native link (one that the C++ addon reads and writes).
  */
 import type { Socket } from 'node:net';
 import { setStallAwareTimeout, systemClock } from '../base/clock.ts';
 
 /**
  * Protocol names that a dialler can offer in the ALPN extension of its TLS handshake, to ask for a native link or for
- * the worker of a shared port. A dialler offers at most one. They are only hints: no server selects them in its reply.
+ * the worker of a shared port. A dialler offers at most one. Servers only read the name from the first bytes, and never
+ * select it as the protocol in their TLS reply.
  */
 export const NATIVE_PROTOCOL = 'scriptorium-native';
 export const WORKER_PROTOCOL = 'scriptorium-worker';

@@ -30,8 +30,8 @@ const blockAt = (first: number): number[] => Array.from({ length: BLOCK_PORTS },
 
 /**
  * Reserves a block of 100 adjacent free ports until this process exits, and returns the first port. A port looks free
- * while its server is down, so a lock is needed to keep other processes from taking the block. The lock is a Unix
- * socket in the abstract namespace, which the kernel removes when the process exits.
+ * while its server is down, so a lock keeps other processes from taking the block. The lock is a listening Unix socket
+ * that is named after the block. Its name is in the abstract namespace, so the kernel frees it when the process exits.
  */
 export async function reservePortBlock(): Promise<number> {
   const end = Number(readFileSync(EPHEMERAL, 'utf8').split(/\s+/)[0]);

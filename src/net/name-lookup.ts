@@ -2,10 +2,12 @@
  * Resolves host names so that one hanging look-up does not delay the others.
  *
  * Node calls the system's resolver on its thread pool, at most two calls at a time, and cannot cancel a call. Two
- * hanging look-ups would therefore block all reconnections. So each name has at most one system look-up in progress.
- * If that look-up takes more than 100 ms, we also query /etc/hosts and DNS directly, which needs no thread. After
- * another 100 ms we use the last known address. An outdated address does no harm, because the link's handshake verifies
- * the identity of the server that answers.
+ * hanging look-ups would therefore block all reconnections. So we start up to three methods, and take the first answer:
+ *
+ * 1. At once, the system's resolver. Callers that ask for the same name share one look-up.
+ * 2. After 100 ms, our own query of /etc/hosts and DNS, which needs no thread.
+ * 3. After 200 ms, the last known address. An outdated address does no harm, because the link's handshake verifies the
+ *    identity of the server that answers.
  */
 import { type LookupAddress, promises } from 'node:dns';
 import { readFileSync } from 'node:fs';

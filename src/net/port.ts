@@ -180,7 +180,10 @@ class SecurePort {
   readonly #options: PortOptions;
   readonly #server: TlsServer;
   readonly #handshakes = socketLimiter({ capacity: MAX_HANDSHAKES });
-  /** The underlying TCP socket of each connection, by remote address and port. The limiters count these sockets. */
+  /**
+   * The TCP socket under each TLS connection, by remote address and port. The connection limiters count these TCP
+   * sockets, not the TLS sockets that the port's owner gets.
+   */
   readonly #below = new Map<string, Socket>();
   /** Connections without TLS. They are accepted only while the cluster is changing over to certificates. */
   readonly #plain = new Set<Socket>();
@@ -294,8 +297,9 @@ class SecurePort {
     socket.on('error', ignore);
     const below = this.below(socket);
     if (below !== undefined) this.#handshakes.leave(below);
-    // Check for a certificate as well as `authorized`, which is true for a resumed TLS session even if the original
-    // session had no certificate. Fetch the certificate only once, because only the first result includes its issuers.
+    // `authorized` does not prove that the caller has a certificate: it is true for a resumed TLS session even if the
+    // original session had none. So the certificate is checked too. It is fetched only once, because only the first
+    // call of `getPeerX509Certificate` includes the issuers.
     const certificate = socket.getPeerX509Certificate();
     const isUnauthenticated = isOpen && (!socket.authorized || certificate === undefined);
     let name: CertifiedName | null = null;

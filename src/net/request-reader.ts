@@ -9,12 +9,14 @@
 import type { Socket } from 'node:net';
 import { idleClock, systemClock } from '../base/clock.ts';
 
+/** The period of the timer with which this process notes that it is still running. */
 const TICK_MILLIS = 100;
-/** A gap of this length between two ticks counts as a stall. */
+/** If the process was not seen running for longer than this, it has stalled. */
 const STALL_MILLIS = 500;
 /**
- * After a stall, the process has caught up once this many turns of the event loop pass without a request. The number is
- * high because new connections may have queued up during the stall, and Node.js accepts only one of them per turn.
+ * After a stall, requests count as possibly old until the process has caught up, which it has once this many turns of
+ * the event loop pass without a request. The number is high because new connections may have queued up during the
+ * stall, and Node.js accepts only one of them per turn.
  */
 const QUIET_TURNS = 64;
 /** Catching up ends after this time at the latest, because a busy server never has enough quiet turns. */
@@ -87,7 +89,8 @@ export function readRequests(socket: Socket, early: readonly Buffer[], { receive
     const before = withheldBytes;
     const check = (): void =>
       withheldBytes === before || withheldBytes >= MAX_WITHHELD_BYTES ? release() : releaseWhenAllIsRead();
-    // Wait two turns of the event loop. The first callback may still run in the current turn, before any further read.
+    // Give the socket a chance to read more. That takes two `soon` calls, because the first callback may still run in
+    // the current turn of the event loop, before any further read.
     systemClock.soon(() => systemClock.soon(check));
   };
   const take = (bytes: Buffer): void => {

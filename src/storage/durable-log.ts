@@ -159,7 +159,7 @@ export class DurableLog extends Sublog {
   }
 
   /**
-   * Waits until all entries are durable, ends each `follow` and unlocks the directory.
+   * Waits until all entries are durable, ends all iterations of `follow()`, and unlocks the directory.
    * @example await log.close();
    * @throws JOURNAL_FAILED if a write has failed.
    */

@@ -34,7 +34,10 @@ export interface InspectReport {
   readonly report: RecoveryReport;
   /** Log entries that the disk cannot read back. The list is empty if the directory cannot be opened. */
   readonly damage: readonly DamagedRange[];
-  /** `torn`: opening drops unfinished writes, which were never acknowledged. `refused`: see `failure`. */
+  /**
+   * Whether the directory can be opened. `clean`: it can. `torn`: it can, but opening drops unfinished writes, which
+   * were never acknowledged. `refused`: it cannot, and `failure` says why.
+   */
   readonly verdict: 'clean' | 'torn' | 'refused';
   /** The error that prevents opening the directory, with file and offset if known; null if opening is possible. */
   readonly failure: { readonly error: ScriptoriumError; readonly file?: string; readonly offset?: number } | null;
@@ -69,8 +72,8 @@ function toLogs(logs: NativeInspection['logs']): InspectedLog[] {
 /** Rewrites a cut so that losses in hidden logs appear as losses in the snapshots of the user's logs. */
 function toCut({ keeps, loses, ...place }: Cut): Cut {
   const visible = (sublogs: readonly number[]): number[] => sublogs.filter((sublog) => !isHidden(sublog));
-  // A hidden log marks its snapshot as complete with its metadata value (see `setValue`). If the cut loses that value,
-  // the snapshot is lost, even if all its pieces survive.
+  // A snapshot becomes valid when the value of its hidden log is written (log-snapshots.ts). If the cut loses that
+  // value, the snapshot is lost, even if all its pieces survive. Report such a loss as the empty range from 0 to 0.
   const unswitched = loses.values
     .filter((sublog) => isHidden(sublog) && !loses.batches.some((range) => range.sublog === sublog))
     .map((sublog) => ({ sublog, from: 0, to: 0 }));
@@ -95,7 +98,7 @@ export type { Cut, CutPlace, Repaired } from '../base/addon/values.ts';
 
 /** What a repair would do to a directory. */
 export interface RepairPlan extends InspectReport {
-  /** Segment files with a damaged header. Each file has two copies of its header, so a repair uses the good copy. */
+  /** Segment files in which one of the two copies of the header is damaged. A repair restores it from the other. */
   readonly headers: readonly string[];
   /** Where to cut off the log so that the directory can be opened. Null if a cut is not needed or would not help. */
   readonly cut: Cut | null;
@@ -139,7 +142,7 @@ export function repairAnyDirectory(directory: string, cut: CutPlace | null): Pro
 /** The results of `probeDisk`. Each row is one test, with `inFlight` parallel writes of `bytes` bytes each. */
 export type DiskProbe = NativeDiskProbe;
 
-/** The arguments `writes` and `millis` for a `probeDisk` that takes a second or two, or a few on a slow disk. */
+/** The arguments `writes` and `millis` for a quick `probeDisk`: a second or two, or longer on a slow disk. */
 export const QUICK_PROBE = [200, 50] as const;
 
 /**

@@ -1,4 +1,7 @@
-/** Options and results of the journal. Numbers are below 2^53. Cluster ids and storage uuids have 32 hex digits. */
+/**
+ * The types of the journal's options and results. All numbers must be below 2^53. Cluster ids and storage uuids are
+ * strings of 32 hex digits.
+ */
 
 import type { DamagedRange, JournalIdentity } from '../base/addon/values.ts';
 import type { ScriptoriumError } from '../base/errors.ts';
@@ -22,8 +25,8 @@ export interface FormatOptions {
   /** Size of a segment file in bytes: a multiple of 64 KiB from 16 MiB to 1 GiB. Default 64 MiB. */
   readonly segmentBytes?: number;
   /**
-   * Makes the first segment smaller than 1 MiB. The drawback is that less space is reserved for votes, which a scribe
-   * must be able to write even when the disk is full. Default false.
+   * Creates the first segment with a size below 1 MiB. The drawback is a smaller segment reserve, the space in which a
+   * scribe can still write its votes when the disk is full. Default false.
    */
   readonly startsSmall?: boolean;
   /** Allow file systems without direct I/O (O_DIRECT), such as tmpfs. If false (default), they cause NO_DIRECT_IO. */
@@ -130,9 +133,9 @@ export interface DurableLogOptions extends WriteOptions {
 export interface JournalOptions extends Omit<DurableLogOptions, 'create' | 'maxPendingBytes'> {
   /** Expected identity of the journal. Opening rejects with WRONG_IDENTITY if the journal has a different identity. */
   readonly identity?: Partial<JournalIdentity>;
-  /** Upgrades the directory to the on-disk format that `Journal.apply` needs. Default false. */
+  /** Upgrades the directory to the on-disk format that `Journal.apply` needs for its atomic changes. Default false. */
   readonly isExtended?: boolean;
-  /** Maximum appended bytes that are not yet durable: 8 MiB to 1 GiB, default 64 MiB. Beyond it, OVERLOADED. */
+  /** Maximum bytes appended but not yet durable: 8 MiB to 1 GiB, default 64 MiB. Further appends get OVERLOADED. */
   readonly maxPendingBytes?: number;
   /** Called when all records up to `writeSequence` are durable. The newest disk write took `micros` microseconds. */
   readonly onDurable: (writeSequence: number, micros: number) => void;

@@ -127,9 +127,10 @@ export class Journal {
   }
 
   /**
-   * Starts the fast path: a native thread stores and answers the leader's appends from `link`, without JavaScript. The
-   * grant ends after `validMillis`, or when an append would leave less than `headroomBytes` free. Returns false if the
-   * thread cannot take over the link now. Throws RESOURCE_EXHAUSTED if the thread cannot start.
+   * Starts the fast path: a native thread stores and answers the leader's appends from one link, without JavaScript.
+   * The thread's permission to do so, the grant, ends after `validMillis`, or when an append would leave less than
+   * `headroomBytes` free. Returns false if the thread cannot take over the link now. Throws RESOURCE_EXHAUSTED if the
+   * thread cannot start.
    *
    * Until `revokeFastPath`, the caller must not change the cluster's log, and must not expect `onDurable` calls for the
    * thread's records. When the thread cannot continue, it calls `onHandedBack`, and the caller must revoke the grant.
@@ -164,8 +165,8 @@ export class Journal {
 
   /**
    * Returns true if there is room to append `batches` more batches with `bytes` bytes in total, even if the disk fills
-   * up afterwards. If `batches` is 0, returns true if there is room for terms, votes and truncations, which use a small
-   * reserve.
+   * up afterwards. With `batches` set to 0, it asks instead whether there is room for terms, votes and truncations.
+   * These small records may also use the segment reserve, which batches must leave free.
    */
   admits(batches: number, bytes: number): boolean {
     return translateErrors(() => this.#native.admits(batches, bytes));
@@ -243,14 +244,15 @@ export class Journal {
   }
 
   /**
-   * Compacts the segments that are already full more eagerly, in the background: whenever compaction frees more bytes
-   * than it copies. Normally it must free four times as many.
+   * Frees more disk space by compacting, in the background, the segments that are full at this time. Normally a segment
+   * is compacted only if that frees four times as many bytes as it copies. For these segments, it is enough to free
+   * more bytes than are copied.
    */
   reclaim(): void {
     translateErrors(() => this.#native.reclaim());
   }
 
-  /** Submits records to the disk before the event loop tick ends. Returns before `onDurable` is called. */
+  /** Starts writing the waiting records now, instead of at the end of the tick. Returns before they are durable. */
   flush(): void {
     translateErrors(() => this.#native.flush());
   }

@@ -5,7 +5,7 @@
  */
 import { ScriptoriumError } from '../base/errors.ts';
 
-/** The native code waits 0.1 s for unfinished writes before an attempt fails, so retries need no pause of their own. */
+/** The native code waits 0.1 s before it fails an attempt. So retries need no pause, and ten take a second. */
 const ATTEMPTS_IN_A_SECOND = 10;
 const TIMEOUT_SECONDS = 120;
 const SECONDS_BETWEEN_MESSAGES = 10;

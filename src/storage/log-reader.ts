@@ -60,8 +60,8 @@ const checkReadOptions = optionsCheck<ReadOptions>({ from: INDEX, limit: integer
 const ANY_INDEX = integer(0);
 
 /**
- * A reader starts with a small read and doubles the size, so that reading one entry and reading a whole log are both
- * fast.
+ * A reader fetches a log in chunks. The first chunk is small, so that reading one entry is fast. Each further chunk is
+ * twice as large, up to the maximum, so that reading a whole log is fast too.
  */
 const FIRST_CHUNK_BYTES = 64 * 1024;
 const MAX_CHUNK_BYTES = 1024 * 1024;
@@ -94,6 +94,7 @@ export async function* readForwards(
   let chunkBytes = FIRST_CHUNK_BYTES;
   while (next <= last && !following?.isStopped()) {
     if (cuts.isBehind) {
+      // Throws if a cut has removed the entry before `next`. Otherwise `kept` is the last index that the cuts left.
       const kept = cuts.catchUp(next - 1);
       if (following === undefined) last = Math.min(last, kept);
     } else if (following !== undefined && next > log.lastIndex) {
@@ -104,7 +105,7 @@ export async function* readForwards(
       for (let bytes = cursor.next(); bytes !== null && !cuts.isBehind; bytes = cursor.next()) {
         if (cursor.index < next) continue;
         if (cursor.index > last || following?.isStopped()) return;
-        // The journal may return an entry just before `log.lastIndex` covers it. Do not yield such an entry yet.
+        // The journal can return a new entry shortly before `log.lastIndex` is raised to it. Do not yield it yet.
         if (cursor.index > log.lastIndex) break;
         yield { index: cursor.index, bytes };
         next = cursor.index + 1;
@@ -141,8 +142,8 @@ async function* readPieces(log: LogState, { firstPiece, lastPiece }: StoredSnaps
     throw new ScriptoriumError(cause.code, `the snapshot of log ${log.sublog} cannot be read: ${why}`, { cause });
   };
   for (let next = firstPiece; next <= lastPiece; ) {
-    // Read one batch at a time. A larger read could reach into an unfinished snapshot, which may be dropped at any
-    // time.
+    // The pieces of all snapshots of this log are entries of one sublog. Read only one batch at a time: a larger read
+    // could reach into a newer, unfinished snapshot, whose pieces may be dropped at any time.
     const cursor = new BatchCursor(await log.source.read(snapshotSublog(log.sublog), next, 0).catch(explain));
     for (let bytes = cursor.next(); bytes !== null; bytes = cursor.next()) yield bytes;
     next = cursor.index + 1;

@@ -78,8 +78,8 @@ export function dropUnfinished(hidden: number, state: SublogState): Change | nul
 
 /**
  * Appends `pieces` to the hidden log, beginning at the index `firstPiece`, and resolves when all are durable. The next
- * batch is filled while the previous batch is being written. So `write` must copy its batch before it returns, and must
- * resolve when the batch is durable.
+ * batch is filled in the same buffer while the previous batch is being written. So `write` must copy its batch before
+ * it returns. The promise from `write` must resolve when the batch is durable.
  */
 export async function writePieces(
   hidden: number,

@@ -1,14 +1,15 @@
 /**
  * Prevents an oversized snapshot of an embedded log from filling the disk permanently. The snapshot is written into the
- * journal, which frees its segments oldest first. So the space of an abandoned snapshot comes back only after all older
- * live entries have been copied to new segments. That copying needs free space, so a snapshot that does not fit must be
- * abandoned before the disk is completely full.
+ * journal, which frees its segments oldest first. To get the space of an abandoned snapshot back, the journal must
+ * first free all older segments, by copying the entries that are still needed to new segments. That copying needs free
+ * space, so a snapshot that does not fit must be abandoned before the disk is completely full.
  */
 import { statfs } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { ScriptoriumError } from '../base/errors.ts';
 import type { Journal } from './journal.ts';
 
+/** The free space, in journal segments, that a snapshot must leave for that copying. */
 const SEGMENTS_FOR_COPYING = 2;
 
 export class SnapshotHeadroom {
@@ -43,8 +44,9 @@ export class SnapshotHeadroom {
   /**
    * Throws NO_SPACE if a snapshot that has written `writtenBytes` so far must be abandoned.
    *
-   * A snapshot of at most one segment is normally not checked, because saving a snapshot is how the user frees space.
-   * After a refusal, however, snapshots of every size are checked until there is enough space again.
+   * The first segment's worth of a snapshot is normally not checked. A small snapshot must succeed even on a nearly
+   * full disk, because saving a snapshot is how the user frees space. But after a snapshot was refused, snapshots of
+   * every size are checked until there is enough space again.
    */
   async check(writtenBytes: number): Promise<void> {
     if (writtenBytes <= (this.#wasShort ? 0 : this.#journal.stats().segmentBytes)) return;

@@ -51,9 +51,9 @@ export interface AppendOptions extends ValueOptions {
 /** Options of `saveSnapshot`. */
 export interface SnapshotOptions {
   /**
-   * Allows an index above `lastIndex`, as for a snapshot from a Raft leader. All entries are dropped, and the next
-   * entry gets the index after the snapshot's. No append may be pending, and none may be started until the snapshot is
-   * saved.
+   * Allows a snapshot whose index is above `lastIndex`, such as one that a Raft leader sends to a follower that lags.
+   * All entries are dropped, and the next entry gets the index after the snapshot's. No append may be pending, and none
+   * may be started until the snapshot is saved.
    * @defaultValue false
    */
   readonly skipAhead?: boolean;
@@ -86,9 +86,9 @@ const checkFollowOptions = optionsCheck<FollowOptions>({ from: INDEX, signal: SI
 const LAST_DROPPED = integer(0);
 
 /**
- * A copy of `AppendOptions`. Nothing may throw or change between checking an append's entries and passing them to
- * `TickCommit`. But reading the application's options or array of entries can run its code, such as a getter. So an
- * append copies both before it checks the entries.
+ * A copy of `AppendOptions`. Reading the application's options or its array of entries can run the application's code,
+ * such as a getter. That must not happen between checking the entries and passing them to `TickCommit`, where nothing
+ * may throw or change. So an append first copies the options and the array, and then checks the entries.
  */
 interface Conditions {
   readonly at: number | undefined;
@@ -173,7 +173,8 @@ export class Sublog extends LogReader {
   readonly #appender: Appender;
   /**
    * One element for each `truncateSuffix` that is not durable yet, oldest first. Each element is the highest index that
-   * survives its own truncation and all later truncations.
+   * survives its own truncation and all later truncations. For example, `truncateSuffix(10)` gives [9]. A following
+   * `truncateSuffix(5)` makes that [4, 4].
    */
   readonly #keptByCuts: number[] = [];
   /** The `firstIndex` that a crash would leave. It lags behind `firstIndex` until a drop of entries is durable. */
@@ -443,7 +444,10 @@ export class Sublog extends LogReader {
     return durable;
   }
 
-  /** Copies the option `value`, if it is given. Returns the copy with a callback that makes it visible to readers. */
+  /**
+   * Copies the option `value`, if it is given. Returns the copy with `onDurable`, which must be called once the value
+   * is durable, and makes it visible to readers.
+   */
   #attach(options: ValueOptions | undefined): AttachedValue | undefined {
     if (options?.value === undefined) return undefined;
     const value = new Uint8Array(options.value);
@@ -460,7 +464,7 @@ export class Sublog extends LogReader {
     return { at: options.at, signal: options.signal, attached: this.#attach(options) };
   }
 
-  /** Throws if `at` does not match or the signal is aborted. */
+  /** Throws if the next entry would not get the index `at`, or if the signal is aborted. */
   #checkConditions(conditions: Conditions | undefined): void {
     if (conditions === undefined) return;
     // An append with a value needs a batch of its own, so submit the appends that are already collected.

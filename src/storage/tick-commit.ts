@@ -48,7 +48,10 @@ export class PendingAppends {
   #resolvers: (Resolve | null)[] = new Array<Resolve | null>(INITIAL_SLOTS).fill(null);
   #owners: (AppendOwner | null)[] = new Array<AppendOwner | null>(INITIAL_SLOTS).fill(null);
   #indexes = new Float64Array(INITIAL_SLOTS);
-  /** Queue positions of the oldest pending append and of the next append. The low bits select a slot in the ring. */
+  /**
+   * Appends are numbered in the order of their calls. That number is the queue position, and its low bits select a slot
+   * in the ring. `#head` is the position of the oldest pending append, and `#tail` that of the next append.
+   */
   #head = 0;
   #tail = 0;
 
@@ -139,14 +142,14 @@ export interface Appender extends AppendOwner {
 /** Records that were passed to the journal in one call. `writeSequence` is the journal's number for the last record. */
 interface Submission {
   readonly writeSequence: number;
-  /** All appends before this queue position are durable once the journal record numbered `writeSequence` is durable. */
+  /** When this submission is durable, so are all appends before this queue position in `PendingAppends`. */
   readonly place: number;
   readonly bytes: number;
   /** Settles the promise of a change that is not an append: with null when it is durable, or with an error. */
   settle: ((error: ScriptoriumError | null) => void) | null;
   /**
-   * Called when the records are durable, before any later append resolves. It is called even if `rejectBlocked` has
-   * already rejected the caller's promise.
+   * Called when the records are durable, before any later append resolves. It is called even if the caller's promise
+   * was already rejected because the disk was full (see `rejectBlocked`).
    */
   readonly onDurable: (() => void) | undefined;
   next: Submission | null;
@@ -167,7 +170,7 @@ export interface AttachedValue {
   readonly onDurable: () => void;
 }
 
-/** When this many bytes are collected, the disk write starts before the event loop tick ends, to reduce latency. */
+/** When this many bytes are staged, the disk write starts without waiting for the end of the tick, to cut latency. */
 const SUBMIT_BYTES = 32 * 1024;
 
 export class TickCommit {

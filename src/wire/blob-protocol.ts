@@ -76,7 +76,10 @@ const LISTED_OBJECT = struct({
   }),
 );
 
-/** The free bytes needed before a piece to send it without copying. They take a frame header and a request number. */
+/**
+ * A piece can be sent without a copy if its buffer has this many free bytes in front of it. The encoder writes the
+ * frame's header and the request's number there.
+ */
 export const PIECE_HEADROOM_BYTES = FRAME_HEADER_BYTES + 8;
 
 /** Returns a codec that reads and writes nothing. It declares a field of a message that is not in the frame's head. */
@@ -129,9 +132,15 @@ export const BLOB_CALLS = {
   discardObject: struct({ id: HASH }),
   listObjects: struct({}),
   describeObject: struct({ id: HASH }),
-  /** Waits until the scribe has durably assembled the data blob that the committed log entry `plan` describes. */
+  /**
+   * Waits until the scribe has durably assembled a data blob from bytes that it already has. `plan` is the committed
+   * log entry that tells it how.
+   */
   awaitDataBlob: struct({ dataBlob: u64, plan: ENTRY_ID }),
-  /** Waits until the out-of-line values up to the committed entry `through` would survive dropping their entries. */
+  /**
+   * Waits until the scribe has durably saved where the out-of-line values up to the committed entry `through` are on
+   * its disk. The values then stay readable when their entries are dropped from the log.
+   */
   keepOutOfLineValues: struct({ through: ENTRY_ID }),
   /** Asks how much space the scribe has. A leader asks this before it logs an out-of-line value of `bytes` bytes. */
   askSpace: struct({ bytes: u32 }),
@@ -140,8 +149,8 @@ export const BLOB_CALLS = {
   archived: struct({ report: ARCHIVE_REPORT }),
   listDataBlobs: struct({}),
   /**
-   * Asks the scribe not to delete any data blob for a minute, so that a backup can read them. The hold ends early if
-   * this link closes or the disk is full.
+   * Asks the scribe not to delete any data blob for a minute, so that a backup can read them. The scribe resumes
+   * deleting earlier if this link closes or the disk is full.
    */
   holdDataBlobs: struct({}),
   /**

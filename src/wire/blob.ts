@@ -108,8 +108,10 @@ export function* piecesOf(bytes: Uint8Array): Generator<Piece, void> {
 /**
  * Salts checksums for storage, or removes the salt again: the operation is an XOR, so it is its own inverse. The salt
  * depends on the blob, the block's number and the cluster, so a block that is stored in the wrong place fails its
- * check. `block` is the number of the block that the first checksum belongs to. Omit `clusterId` for checksums that go
- * into the log, because a restore copies the log to a cluster with another id.
+ * check.
+ * @param block - The number of the block that the first checksum belongs to.
+ * @param clusterId - Omit it for checksums that go into the log, because a restore copies the log to a cluster with
+ * another id.
  */
 export function toggleSalt(sums: Uint8Array, id: BlobId, block: number, clusterId?: string): void {
   const name = new ByteWriter(64);

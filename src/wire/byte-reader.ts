@@ -6,8 +6,8 @@ import { keepShape } from '../base/keep-shape.ts';
 const TWO_32 = 2 ** 32;
 const MAX_HIGH_WORD = 2 ** 21;
 /**
- * Text up to this length is built character by character, which is faster than `Buffer.toString`. V8 would represent a
- * longer concatenation as a tree of strings, which is slow to use.
+ * Text up to this length is built by appending one character at a time, which is faster than `Buffer.toString`. Longer
+ * text is not built that way, because V8 would store the result as a tree of strings, which is slow to use.
  */
 const MAX_JOINED = 12;
 
@@ -80,7 +80,7 @@ export class ByteReader {
     const offset = this.#advance(8);
     const low = u32At(this.#bytes, offset);
     const high = u32At(this.#bytes, offset + 4);
-    if (high === 0) return low; // Fast path: V8 would allocate the sum below as a double, even for a small value.
+    if (high === 0) return low; // V8 would allocate the sum below as a double, even for a small value.
     if (high >= MAX_HIGH_WORD) throw badFrame('an integer of 2^53 or more');
     return high * TWO_32 + low;
   }

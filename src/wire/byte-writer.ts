@@ -8,7 +8,7 @@ import { keepShape } from '../base/keep-shape.ts';
 
 const TWO_32 = 2 ** 32;
 
-/** Writes a little-endian u32 at `offset`. The caller must ensure that it fits within `bytes`. */
+/** Writes a little-endian u32 at `offset`. The caller must ensure that `bytes` has room for it. */
 export function putU32(bytes: Uint8Array, offset: number, value: number): void {
   bytes[offset] = value;
   bytes[offset + 1] = value >>> 8;
@@ -17,7 +17,7 @@ export function putU32(bytes: Uint8Array, offset: number, value: number): void {
 }
 
 /**
- * Writes a little-endian u64 at `offset`. The caller must ensure that it fits within `bytes`.
+ * Writes a little-endian u64 at `offset`. The caller must ensure that `bytes` has room for it.
  * @throws RangeError unless `value` is an integer from 0 to 2^53 - 1.
  */
 export function putU64(bytes: Uint8Array, offset: number, value: number): void {

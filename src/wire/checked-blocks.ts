@@ -35,7 +35,8 @@ export class BlockSums {
 export type Blocks = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 
 /**
- * Regroups `parts` into blocks of SNAPSHOT_BLOCK_BYTES, adds each block to `sums`, and yields it as an encoded piece.
+ * Regroups `parts` into blocks of SNAPSHOT_BLOCK_BYTES, and adds each block to `sums`. Yields each block as one piece
+ * of a blob, which is the form in which scribes store it (blob.ts).
  */
 export async function* encodeObject(parts: Blocks, sums: BlockSums): AsyncGenerator<Uint8Array, void> {
   const partial = Buffer.allocUnsafe(SNAPSHOT_BLOCK_BYTES);
@@ -89,10 +90,10 @@ export class WrongHash extends ScriptoriumError {
 }
 
 /**
- * Like `checkedBlocks`, but for the pieces of a stored object. Every piece except the last must end at a multiple of
- * SNAPSHOT_BLOCK_BYTES. The pieces' own checksums detect damage, but only the digest shows that they belong to this
- * object. On a mismatch, throws CORRUPT instead of yielding the last piece, so that no consumer gets a complete but
- * wrong object.
+ * Like `checkedBlocks`, but for the pieces in which a scribe stores an object (blob.ts). Every piece except the last
+ * must end at a multiple of SNAPSHOT_BLOCK_BYTES. The pieces' own checksums detect damage, but only the digest shows
+ * that they belong to this object. On a mismatch, throws CORRUPT instead of yielding the last piece, so that no
+ * consumer gets a complete but wrong object.
  */
 export async function* checkedPieces(expected: Totals, pieces: AsyncIterable<Piece>): AsyncGenerator<Piece, void> {
   const sums = new BlockSums();

@@ -126,7 +126,8 @@ const SETTINGS: Codec<Settings> = struct({
  * What a `codeUpgrade` request asks for:
  * - `order`: append the upgrade to the log, for all workers.
  * - `try`: test the new code on a copy of the state, only on the worker that receives the request.
- * - `replay`: upgrade to code that rebuilds the state from the log instead of taking it over (`CodeUpgrade.replays`).
+ * - `replay`: like `order`, but the new code rebuilds the state by replaying the log, instead of loading the state
+ *   that the old code has built (`CodeUpgrade.replays`).
  */
 export const CODE_UPGRADE_STEPS = ['order', 'try', 'replay'] as const;
 export type CodeUpgradeStep = (typeof CODE_UPGRADE_STEPS)[number];
@@ -164,11 +165,14 @@ const CALLS = {
   measureLinks: struct({}),
   /** To any server. The reply is a `statusReply` with its `Usage`. */
   usage: struct({}),
-  /** To any server: use these settings for `leaseMillis`. The reply is a `statusReply` with the `Settings` in force. */
+  /**
+   * To any server: use these settings temporarily, for `leaseMillis`. The reply is a `statusReply` with the `Settings`
+   * in force.
+   */
   override: struct({ leaseMillis: u32, settings: SETTINGS }),
   /**
-   * To any server: apply these settings until the server exits, in addition to those kept earlier. Empty settings
-   * discard all kept settings. The reply is the same as for `override`.
+   * To any server: use these settings until the server exits. They add to those of earlier `keepSettings` requests. A
+   * request with empty settings undoes all earlier ones. The reply is the same as for `override`.
    */
   keepSettings: struct({ settings: SETTINGS }),
   changeMembers: struct({ change: CHANGE }),
@@ -186,9 +190,10 @@ const CALLS = {
     step: choice(CODE_UPGRADE_STEPS),
     code: MACHINE_CODE,
     /**
-     * A query for the new code. With `try`, it makes the request a dry run that stores nothing, and the reply has the
-     * answers to the query. With `order`, the new code runs the query against the latest state, and the upgrade is
-     * refused if the query throws. If the field is absent, `order` uses `MachineRuntime.dryRunQuery` for this check.
+     * A query with which to test the new code. Its use depends on `step`:
+     * - `try`: the request becomes a dry run that stores nothing. The reply has the old and the new code's answers.
+     * - `order`: the new code runs the query against the latest state, and the upgrade is refused if the query throws.
+     *   If the field is absent, `MachineRuntime.dryRunQuery` is used instead.
      */
     query: trailing(bytes(u32), undefined),
     /**
@@ -200,8 +205,8 @@ const CALLS = {
   /** To a worker: take a snapshot and store it on the scribes. The reply is a `snapshotDescription`. */
   takeSnapshot: struct({
     /**
-     * Recent queries with which to verify the snapshot. A leader sets this when it delegates the snapshot to a learner.
-     * If the field is absent, a leader that gets the request may delegate it.
+     * Recent queries with which to verify the snapshot. A leader sets this field when it delegates the snapshot to a
+     * learner. A leader that gets a request without the field may delegate that request.
      */
     queries: trailing(list(u8, bytes(u16)), undefined),
   }),
@@ -253,7 +258,7 @@ const ANSWERS = {
   workers: struct({ addresses: list(u8, SERVER_ADDRESS, MAX_WORKERS_REPORTED) }),
   /** Answers `skip`, once the entry that orders the skip is committed. */
   skipped: struct({}),
-  /** Answers `codeUpgrade` once the new code has taken over the state. For `try`, that state is a temporary copy. */
+  /** Answers `codeUpgrade` once the new code is running on the state. For `try`, that state is a temporary copy. */
   codeUpgraded: struct({ dryRunResult: trailing(DRY_RUN_RESULT, undefined) }),
   snapshotDescription: struct({ snapshot: MANIFEST }),
   ...BLOB_ANSWERS,
@@ -293,9 +298,9 @@ export function encodeRequest(message: ClientRequest, memory?: Buffer): Uint8Arr
 }
 
 /**
- * Encodes the proposal of one command with an out-of-line value. Returns one frame for each piece of the value. Set
- * `hasHeadroom` if the memory in front of each piece is free and can hold the proposal's whole head. The frames are
- * then built in place, without copying the pieces.
+ * Encodes the proposal of one command with an out-of-line value. Returns one frame for each piece of the value.
+ * @param hasHeadroom Set this if the memory in front of each piece may be overwritten, and is large enough for the
+ *   whole head of the proposal. The frames are then built in place, without copying the pieces.
  */
 export function encodeWithOutOfLineValue(
   { request, deadlineMillis, evenIfFull, section }: Omit<ProposeRequest, 'kind' | 'count'>,

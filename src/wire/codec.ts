@@ -205,7 +205,7 @@ export const repeated = <Item>(item: Codec<Item>, maxItems = Infinity): Codec<re
     },
   );
 
-/** An object, stored as its fields in the order of declaration. A field that is read as undefined is omitted. */
+/** An object, stored as its fields in the order of declaration. The reader leaves out properties that are undefined. */
 export function struct<Fields extends Table>(fields: Fields): Codec<StructOf<Fields>> {
   const all = Object.entries(fields).map(([name, codec]) => ({ name, codec }));
   return custom(

@@ -8,8 +8,8 @@
  *    2 data blob  u64 id, u32 offset, u32 length
  *    3 check      u32 length, u32 CRC32C of the last `length` bytes assembled so far
  *
- * All bytes that a command step copies must be covered by the next check step. A wrong index or offset then makes the
- * plan fail, instead of storing wrong bytes.
+ * Each check step must cover all bytes that command steps have copied since the previous check step. A wrong index or
+ * offset in a command step then makes the plan fail, rather than produce a data blob with wrong bytes.
  */
 import { crc32c } from '../base/addon/addon.ts';
 import type { DataBlobRange } from '../core/types.ts';
@@ -36,7 +36,7 @@ export class DataBlobPlan {
     this.#writer.raw(bytes);
   }
 
-  /** Adds a part of the command in the committed entry `index`. The next `check` must cover it. */
+  /** Adds a part of the command in the committed entry `index`. The next call of `check` must include these bytes. */
   fromCommand(index: number, offset: number, length: number): void {
     this.#copy(STEP.command, index, offset, length);
   }

@@ -1,8 +1,10 @@
 /**
  * Types, limits and helpers for data blobs. A data blob is a blob (blob.ts) with data that a state machine refers to
- * but does not hold in memory. It holds either data that a service stored in one operation, or the out-of-line values
- * of a range of log entries. Each out-of-line value begins at a block boundary. A data blob is created (opened) by a
- * log entry, and that entry's index is its id.
+ * but does not hold in memory. It holds one of two things:
+ * - data that a service stored in one operation;
+ * - the out-of-line values of a range of log entries. Each value begins at a block boundary.
+ *
+ * A log entry creates ("opens") a data blob. The index of that entry is the data blob's id.
  */
 import type { DataBlobRange } from '../core/types.ts';
 import { BLOB_BLOCK_BYTES, type BlockRange, blocksIn, type Pieces } from './blob.ts';
@@ -13,8 +15,8 @@ export const MAX_DATA_BLOB_BYTES = 64 * 1024 * 1024;
 /** The maximum number of data blobs in a cluster. A list of this many, together with a catalog, fits in one frame. */
 export const MAX_DATA_BLOBS = 2 ** 18;
 /**
- * A data blob that a service is writing is abandoned if the state machine has not adopted it (made it live) by the time
- * this many later data blobs have been opened. The archive relies on this limit.
+ * A service writes a data blob first, and the state machine adopts it (makes it live) later. If this many further data
+ * blobs are opened before the adoption, the data blob is abandoned. The archive relies on this limit.
  */
 export const MAX_LATER_DATA_BLOBS = 32;
 

@@ -223,8 +223,8 @@ export function offerHeadroom(batch: Uint8Array): void {
 }
 
 /**
- * Writes `head` into the headroom in front of `batch`, and returns both as one frame. Returns null if that headroom is
- * not available.
+ * Writes `head`, which here is the frame's header followed by its head, into the headroom in front of `batch`. Returns
+ * the whole frame, or null if that headroom is not available.
  */
 export function frameInPlace(head: Uint8Array, batch: Uint8Array): Uint8Array | null {
   if (head.length > FRAME_HEADROOM_BYTES || batch !== free) return null;

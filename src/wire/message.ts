@@ -149,7 +149,10 @@ const HEAD_CAPACITY = 128;
 const carriesBatches = (message: Message): message is Append | ReadReply =>
   message.kind === 'append' || message.kind === 'readReply';
 
-/** Returns true if the frame may hold batches. Decoded batches are views of the frame, so its memory must be kept. */
+/**
+ * Returns true if the frame is of a type that can hold batches. Decoded batches are views of the frame, so the memory
+ * of such a frame must not be reused after decoding.
+ */
 export function framesBatches(frame: Uint8Array): boolean {
   const type = peekFrameType(frame);
   return type === FRAME_TYPES.append || type === FRAME_TYPES.readReply;

@@ -15,8 +15,9 @@ export type ObjectId = string;
 export type ObjectKind = Descriptor['kind'];
 
 /**
- * The number of blocks, the size and the digest of an object. To compute `digest`, each block is hashed with SHA-256,
- * and the concatenated hashes are hashed again. The result is written as 64 hex digits.
+ * The size and the digest of an object's content, which is divided into blocks of SNAPSHOT_BLOCK_BYTES. To compute
+ * `digest`, each block is hashed with SHA-256, and the concatenated hashes are hashed again. The result is written as
+ * 64 hex digits.
  */
 export type Totals = Pick<Snapshot, 'blocks' | 'bytes' | 'digest'>;
 

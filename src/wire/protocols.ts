@@ -28,6 +28,7 @@ export const SINCE: {
   readonly changes: Since<MembershipChange['kind']>;
   readonly configurationVersions: Since<number>;
   readonly errors: Since<ErrorCode>;
+  /** A restore mark is the no-op that ends a restore. */
   readonly restoreMarks: number;
   /** The `query` field of a code upgrade, and therefore also its `settings` field, which follows the query. */
   readonly dryRunQueries: number;
@@ -95,9 +96,9 @@ export function whyTooNew(protocol: number, message: Message | ClientRequest | C
 }
 
 /**
- * Downgrades log entries for a reader, such as a change feed, that speaks an older protocol version. Such a reader
- * needs only the members of a configuration, so newer fields are removed. A restore mark, which is the no-op that ends
- * a restore, becomes a plain no-op.
+ * Downgrades log entries for a reader, such as a change feed, that speaks an older protocol version. The newer fields
+ * of a configuration are removed, because such a reader needs only the members. A restore mark becomes a plain no-op.
+ *
  * Never use this for a server, whose log must be identical to the logs of the other servers.
  */
 export function entriesIn(protocol: number, reply: ReadReply): ReadReply {
@@ -121,7 +122,8 @@ export function replyIn(protocol: number, reply: ClientReply): ClientReply {
   const tooNew = whyTooNew(protocol, reply);
   if (tooNew === null) return withWireStatusNames(reply);
   if (reply.kind === 'failure') return { ...reply, code: 'IO_ERROR', message: `${reply.code}: ${reply.message}` };
-  // Among the replies that can be too new, only `snapshotDescription` answers a request that changes something.
+  // `snapshotDescription` answers a request to take a snapshot, which has therefore been executed. All other replies
+  // that can be too new answer requests that change nothing.
   const outcome = reply.kind === 'snapshotDescription' ? 'executed' : 'not-executed';
   return { kind: 'failure', request: reply.request, code: tooNew.code, outcome, message: tooNew.message, leader: null };
 }

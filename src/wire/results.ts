@@ -105,7 +105,10 @@ function endOfResult(section: Uint8Array, offset: number): number {
   return payloadAt + length;
 }
 
-/** Limits encoded results to `maxBytes`. A result that does not fit is replaced by a failure without error text. */
+/**
+ * Limits the total size of encoded results to `maxBytes`. A result that does not fit is replaced by a failure without
+ * bytes, which means "took effect, but the result was too large".
+ */
 export function fitResults(section: Uint8Array, count: number, maxBytes: number): Uint8Array {
   if (section.length <= maxBytes) return section;
   let space = maxBytes - count * (HEADER_BYTES + INDEX_BYTES);
@@ -119,8 +122,8 @@ export function fitResults(section: Uint8Array, count: number, maxBytes: number)
 }
 
 /**
- * Replaces each result that is larger than `maxBytes` by a failure without error text. Returns `section` itself if no
- * result is that large.
+ * Like `fitResults`, but `maxBytes` limits each single result, not the total. Returns `section` itself if no result is
+ * too large.
  */
 export function withoutLargeResults(section: Uint8Array, count: number, maxBytes: number): Uint8Array {
   for (let start = 0, end = 0; start < section.length; start = end) {

@@ -6,7 +6,10 @@
 
 import type { ClientReply } from './client-protocol.ts';
 
-/** `within` is the path to the object that has the field. In a path, `*` stands for every key. */
+/**
+ * `wire` and `code` are the two names of a field. `within` is the path from the status to the object that has the
+ * field, and `*` in a path stands for every key.
+ */
 const RENAMED_FIELDS = [
   { within: [], wire: 'packs', code: 'dataBlobs' },
   { within: ['services', '*'], wire: 'figures', code: 'stats' },

@@ -10,7 +10,7 @@ export type ThrownCode = string | number;
 /** This byte never occurs in UTF-8, so no part of the text can be mistaken for a code. */
 const SEPARATOR = 0xff;
 const MAX_CODE_CHARACTERS = 128;
-/** JSON may need six bytes for a character. */
+/** The longest code as JSON. A character may need six bytes (`\u0000`), and the quotes need two. */
 export const MAX_CODE_BYTES = 6 * MAX_CODE_CHARACTERS + 2;
 
 const isCode = (value: unknown): value is ThrownCode =>
@@ -41,8 +41,9 @@ export const encodeThrown = (text: string, code: ThrownCode | undefined): Uint8A
     : Buffer.concat([Buffer.from(text), Uint8Array.of(SEPARATOR), Buffer.from(JSON.stringify(code))]);
 
 /**
- * Returns the `cause` for a COMMAND_FAILED error. The cause carries the state machine's own error code. That code must
- * not replace COMMAND_FAILED in the outer error, because the client acts on the outer `code`, for example by retrying.
+ * Returns the `cause` for a COMMAND_FAILED error, or undefined if the state machine's error had no code. The state
+ * machine's own code goes into the cause, and not into the COMMAND_FAILED error itself. The client library acts on that
+ * error's `code`, for example by retrying, and must not mistake an application's code for one of its own.
  */
 export const causeOf = (text: string, code: ThrownCode | undefined): Error | undefined =>
   code === undefined ? undefined : Object.assign(new Error(text), { code });

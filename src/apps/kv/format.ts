@@ -17,7 +17,7 @@ export const ENTRY = {
   transaction: 2,
   /**
    * One word follows, and is returned unchanged as the result. The word is a reply that is known in advance, such as
-   * the reply to PING. Sending it through the log keeps it in order with the other replies of a pipeline.
+   * the reply to PING. Sending it through the log keeps it in order with the replies to the client's other requests.
    */
   reply: 3,
   /** A list of entries of the other kinds follows. The result is an `Answer`. */
@@ -42,8 +42,8 @@ export type Step<Word = Uint8Array> =
   | { readonly kind: 'reply'; readonly reply: string };
 
 /**
- * A step that is already encoded for the log. It takes far less memory than many small words. Also, words are views of
- * socket buffers, and would keep those buffers from being freed.
+ * A step that is already encoded for the log. It takes far less memory than a `Step` with many small words. Also, the
+ * words of a `Step` are views of socket buffers, and would keep those buffers from being freed.
  */
 export type Encoded = { readonly kind: 'encoded'; readonly bytes: Uint8Array };
 
@@ -56,7 +56,10 @@ interface Answer {
   readonly replies: Uint8Array;
 }
 
-/** One page of the store's keys, in the order of their creation, from position `start` on. Long keys are truncated. */
+/**
+ * One page of the store's keys. The store lists its keys in the order of their creation, and `start` is the position of
+ * the page's first key in that list. Long keys are truncated.
+ */
 interface KeyPage {
   readonly start: number;
   readonly keys: readonly string[];
@@ -196,8 +199,8 @@ export class WordReader extends ByteReader {
   }
 
   words(): string[] {
-    // This loop repeats `list` for speed. Almost every log entry is read here, and calling the callback of `list` would
-    // take as long as reading a word.
+    // This could be `this.list(() => this.word())`, but the loop is written out for speed. Almost every log entry is
+    // read here, and each call of a callback would take as long as reading a word.
     const words = new Array<string>(this.#count());
     for (let at = 0; at < words.length; at++) words[at] = this.word();
     return words;

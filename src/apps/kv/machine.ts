@@ -29,8 +29,8 @@ const MAX_VALUE_BYTES = 1024 * 1024;
  */
 const MAX_KEYS = 8_000_000;
 /**
- * A query or pipeline stops when its replies reach this size. The last reply may exceed this size, but the total still
- * fits within the size limit of a state machine's result.
+ * A query or pipeline stops when its replies reach this size, and server.ts submits the unanswered requests again. The
+ * last reply may go beyond this size, but the total still fits within the size limit of a state machine's result.
  */
 const ANSWER_BYTES = 1024 * 1024;
 const MAX_TRANSACTION_REPLY_BYTES = 2 * 1024 * 1024;
@@ -126,7 +126,7 @@ function append(values: Values, key: string, tail: string): string {
   if (value.length > MAX_VALUE_BYTES)
     return resp.error(`ERR string exceeds maximum allowed size (${MAX_VALUE_BYTES} bytes)`);
   // V8 keeps each appended string as a separate piece, which costs 32 bytes or more. To bound that overhead, the pieces
-  // are joined whenever the value has grown by about 1/32.
+  // are joined whenever the length passes a multiple of 2^shift, which is about 1/32 of the length, and at least 16.
   const shift = Math.max(4, 27 - Math.clz32(value.length));
   const joins = value.length >> shift !== before.length >> shift;
   values.set(key, joins ? Buffer.from(value, 'latin1').toString('latin1') : value);

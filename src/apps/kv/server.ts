@@ -39,9 +39,12 @@ const MAX_BYTES = 512 * 1024;
  * enough, because input such as blank lines takes time but creates no task.
  */
 const TURN_BYTES = 128 * 1024;
-/** Queued words may keep a socket buffer alive only if it is at most this many times their size. See `#detach`. */
+/**
+ * The words of a request (the command's name and its arguments) are views into a socket buffer. They are copied if that
+ * buffer is more than this many times as large as the tasks that were parsed from it. See `#detach`.
+ */
 const MAX_PINNED_RATIO = 8;
-/** After a client has closed its sending side, its writes are aborted if one is not answered within this time. */
+/** How long a write command may stay unanswered once its client has closed its sending side. See `#limitWait`. */
 const LEFT_MILLIS = 1000;
 
 /** Errors that Redis clients receive as CLUSTERDOWN. Most others are sent as TRYAGAIN. */
@@ -137,7 +140,8 @@ class Connection {
   #waitingBytes = 0;
   /**
    * The maximum number of tasks in the next round. The store stops a round early if the replies grow large, and the
-   * remaining tasks must be sent again. To waste less, the limit then drops to twice the number of answered tasks.
+   * unanswered tasks must then be submitted again. To avoid submitting many tasks in vain, the limit then drops to
+   * twice the number of tasks that were answered.
    */
   #roundTasks = MAX_TASKS;
   #protocol = 2;
@@ -149,8 +153,8 @@ class Connection {
   #isClosing = false;
 
   /**
-   * `socket` must allow half-open connections. `admit` is called at the first request. It marks the connection as in
-   * use, so that a full port does not evict it.
+   * @param socket Must allow half-open connections.
+   * @param admit Called at the first request. It marks the connection as in use, so that a full port does not evict it.
    */
   constructor(socket: Socket, worker: RespServerOptions['worker'], status: () => WorkerStatus, admit: () => void) {
     this.#socket = socket;
@@ -172,7 +176,8 @@ class Connection {
 
   close(): void {
     this.#isClosing = true;
-    this.#socket.resume(); // discard further input, because a client may not read until it has written everything
+    // Read and discard further input. A client that is blocked in sending requests may never get to read its replies.
+    this.#socket.resume();
     this.#wake();
   }
 
@@ -227,8 +232,9 @@ class Connection {
   }
 
   /**
-   * Pauses the socket while there is unparsed input, and resumes it otherwise. Leftover input is parsed in a later turn
-   * of the event loop. Requests such as PING need no I/O, so a flood of them would otherwise starve other clients.
+   * Pauses the socket while there is unparsed input, and resumes it otherwise. Leftover input is parsed only in a later
+   * turn of the event loop, so that other clients get their turn. Without that, a flood of requests that never wait for
+   * I/O, such as PING, would starve them.
    */
   #regulate(): void {
     if (this.#unparsed.length === 0) this.#socket.resume();
@@ -316,8 +322,9 @@ class Connection {
 
   /**
    * Executes one round, and resolves with the replies. Tasks that the store left unanswered go back to the queue.
-   * If the leader's memory is full, resolves with null and requeues the whole round. The tasks that would grow the
-   * store are then replaced by an error reply.
+   *
+   * If the round is refused because the leader's memory is full, resolves with null. The round then goes back to the
+   * queue, with an out-of-memory reply in place of each task that would grow the store. The other tasks are retried.
    */
   async #execute(tasks: readonly Task[]): Promise<Uint8Array | null> {
     const grows = tasks.some(({ effect }) => effect === 'grows');
@@ -372,7 +379,7 @@ function failure(task: Task, isFirst: boolean, error: unknown): string {
   const { code, outcome } = isScriptoriumError(error) ? error : { code: null, outcome: 'unknown' };
   const message = error instanceof Error ? error.message : String(error);
   if (task.effect !== 'reads' && outcome !== 'not-executed') {
-    // A pipeline may stop early. So even if the entry was executed, only its first task is certain to have run.
+    // The store may stop a round early. So even if the entry was executed, only its first task is certain to have run.
     return resp.error(`${outcome === 'executed' && isFirst ? 'ERR' : 'UNKNOWN outcome:'} ${message}`);
   }
   if (code === 'TOO_LARGE' || code === 'COMMAND_FAILED') return resp.error(`ERR ${message}`);

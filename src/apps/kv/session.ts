@@ -12,8 +12,9 @@ import { type Request, TooLarge } from '../resp/request-parser.ts';
 import { type Encoded, type Step, sizeOfStep, sizeOfWords, transactionOf, writeWords } from './format.ts';
 import { commandFor } from './machine.ts';
 
-/** A queued request: the step to execute (format.ts). `effect` says whether it reads, adds or removes data. */
+/** A queued request, in the form of a step for the store to execute (format.ts). */
 export type Task = (Step | Encoded) & {
+  /** What the task does to the data. A write `grows` if it may add data. If memory is full, such writes are refused. */
   readonly effect: 'none' | 'reads' | 'grows' | 'shrinks';
   /** Set by HELLO: the version of the Redis protocol for this reply and all later replies. */
   readonly protocol?: 2 | 3;
@@ -55,6 +56,7 @@ export class Session {
     if (request instanceof TooLarge) return this.#refuse(resp.error(`ERR ${request.reason}`));
     const name = request[0]?.toString('latin1') ?? '';
     const command = commandFor(name, request.length);
+    // A string is an error reply: the store does not know the command, or the number of arguments is wrong.
     if (typeof command === 'string') return this.#control(name.toUpperCase(), request) ?? this.#refuse(command);
     const transaction = this.#transaction;
     const bytes = (transaction?.bytes ?? 1) + sizeOfWords(request);

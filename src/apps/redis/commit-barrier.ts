@@ -22,8 +22,8 @@ const MAX_ROUNDS = 2;
 const CROWDED_BYTES = 32 * 1024 * 1024;
 /**
  * With more uncommitted bytes of effects than this, the worker abandons the Redis server. Pausing requests at
- * CROWDED_BYTES does not bound these bytes, because a small script can have huge effects. The limit exceeds the largest
- * request that Redis accepts.
+ * CROWDED_BYTES is not enough to bound these bytes, because one small script can have huge effects. This limit is above
+ * the size of the largest request that Redis accepts.
  */
 const MAX_UNCOMMITTED_BYTES = 1280 * 1024 * 1024;
 /** Pause before an entry is offered again to a log that had no room. */
@@ -63,7 +63,10 @@ export interface CommitBarrierOptions {
   failed(error: unknown): void;
 }
 
-/** A request for a round that ends exactly at the offset where the server's state is copied or hashed. */
+/**
+ * A request to copy or hash the server's state at a known place in the log. The barrier gives each mark a round of its
+ * own, which ends exactly at the offset of that state.
+ */
 export interface Mark {
   /**
    * Copies or hashes the server's state. Resolves with the offset in the replication stream that this state corresponds
@@ -189,8 +192,8 @@ export class CommitBarrier {
     const releases = this.#releases;
     const mark = this.#marks.shift() ?? null;
     this.#releases = [];
-    // A mark gets a round of its own, and the replies go into the round after it. The mark's offset may be too early
-    // for the replies, because the server can hand out a copy of its state that it began before they arrived.
+    // A mark gets a round of its own, and the replies go into the round after it. They cannot share the mark's round:
+    // the server may hand out a copy of its state that it began earlier, before the writes behind these replies.
     const marked = mark === null ? null : await mark.make(this.#cut);
     if (marked !== null) await this.#begin(marked.offset, [], mark, marked.stateHash);
     await this.#begin(await this.#options.askOffset(), releases, null);

@@ -10,9 +10,7 @@ import { systemClock } from '../../base/clock.ts';
 import { command } from '../resp/encode.ts';
 import type { Control } from './process/control.ts';
 
-/**
- * The timeout of 10 s matters only if the worker stalls. Normally the drainer ends the pause after a few round trips.
- */
+/** Pauses writes for at most 10 s. The drainer normally ends the pause after a few round trips. */
 const PAUSE = command('CLIENT', 'PAUSE', '10000', 'WRITE');
 const UNPAUSE = command('CLIENT', 'UNPAUSE');
 const PING = command('PING');
@@ -22,8 +20,9 @@ export interface Draining {
   /** Whether another client's write may cause a reply on this connection, as with `BRPOP` or a subscription. */
   readonly mayBeWoken: boolean;
   /**
-   * A counter that grows whenever replies arrive. It is null while bytes are stuck in either direction. The drainer
-   * then forgets the connection, and the connection must call `add` again when the bytes are flowing.
+   * A counter that grows whenever replies arrive. It is null while requests wait to be written to the server, or while
+   * the worker has paused reading replies. If the drainer sees null, it forgets the connection without closing it. The
+   * connection must call `add` again when the bytes are flowing.
    */
   readonly progress: number | null;
   /** Closes the sending side of the connection to the server. */
@@ -73,7 +72,10 @@ export class Drainer {
     this.#isRunning = false;
   }
 
-  /** Ends the connections that get no reply during a whole turn of the server's event loop. */
+  /**
+   * Ends the connections that get no reply during one round trip, which spans a turn of the server's event loop. Two
+   * earlier round trips let the server read the requests that the connections have already sent.
+   */
   async #pass(): Promise<void> {
     const wasPaused = this.#isPaused;
     await this.#roundTrip();

@@ -49,7 +49,10 @@ import { ENGINE_NAME, type RedisStatus } from './status.ts';
 
 /** The same as the default `maxclients` of Redis. */
 const MAX_CLIENTS = 10_000;
-/** A client needs two file descriptors, and may hold a third at the Sentinel port. */
+/**
+ * A client needs one file descriptor for its own connection, and one for the connection to which it is routed. It may
+ * hold a third at the Sentinel port.
+ */
 const DESCRIPTORS_PER_CLIENT = 3;
 
 export interface RedisEngineOptions {
@@ -82,7 +85,7 @@ export class RedisEngine implements Engine {
   readonly #users: Users;
   readonly #sockets = new Set<Socket>();
   /**
-   * The sockets that were handed to the router. Each is ended after its last reply by the code that serves it, so
+   * The sockets that were handed to the router. The code that serves such a socket ends it after the last reply, so
    * `close` must not end these sockets.
    */
   readonly #routed = new WeakSet<Socket>();
@@ -193,8 +196,9 @@ export class RedisEngine implements Engine {
    * worker may stop.
    */
   async finish(): Promise<void> {
-    // A closing port cuts all connections that it has not admitted. A client without a certificate is admitted only at
-    // its first reply, so one that began with a blocking command such as `BRPOP` would lose its reply. Admit all now.
+    // Closing the port cuts every connection that was not yet marked as authenticated with `admit`. A client without a
+    // certificate is marked only when a reply shows that it has logged in. If its first command blocks, as `BRPOP`
+    // does, it has had no reply yet, and would lose that reply. So mark all routed connections first.
     for (const socket of this.#sockets) if (this.#routed.has(socket)) this.#port?.admit(socket);
     void this.#port?.close();
     this.#router.close();
@@ -226,7 +230,7 @@ export class RedisEngine implements Engine {
       capacity: Math.ceil(descriptorBudget('protocol', DESCRIPTORS_PER_CLIENT * MAX_CLIENTS) / DESCRIPTORS_PER_CLIENT),
       hasLoginTimeout,
       alarms: { raise: (...alarm) => this.#alarms?.raise(...alarm) },
-      isOpen: users !== undefined, // admit clients without a certificate, since they must give a password
+      isOpen: users !== undefined, // accept clients without a certificate, since they must give a password
       connected: (socket, name) => {
         this.#sockets.add(socket);
         socket.once('close', () => this.#sockets.delete(socket));
@@ -262,8 +266,8 @@ export class RedisEngine implements Engine {
       source: () => (this.#host?.hasBegun === true ? this.#host : null),
       ask: (address) => workerStatus(address, this.#options),
     });
-    // Sentinel clients never log in, so this port has no login timeout. A connection without a certificate is never
-    // admitted, and the port may close it to make room when it is full.
+    // Sentinel clients never log in, so this port has no login timeout. A connection without a certificate stays
+    // unauthenticated, so the port may close it to make room when the port is full.
     const port = await this.#listen(listen, false, (socket) => {
       new SentinelConnection(socket.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MILLIS), state);
     });

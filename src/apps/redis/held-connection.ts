@@ -15,17 +15,18 @@ import type { Drainer, Draining } from './drainer.ts';
  */
 const MAX_HELD_BYTES = 1024 * 1024;
 /**
- * Matches the BUSY errors with which the server refuses commands while a script is running. These errors bypass the
- * barrier, which releases nothing until the script ends, because clients must learn that they can kill the script. That
- * is safe: a refused command was not executed, so there is nothing to commit.
+ * Matches the BUSY errors with which the server refuses commands while a script is running. The barrier releases
+ * nothing until the script ends, but clients need these errors to learn that they can kill the script. So the errors
+ * bypass the barrier. That is safe: a refused command was not executed, so there is nothing to commit.
  */
 const BUSY =
   /^(?:-BUSY (?:Redis|Valkey) is busy running a script\. You can only call (?:SCRIPT|FUNCTION) KILL or SHUTDOWN NOSAVE\.\r\n)+$/;
 const MAX_BUSY_BYTES = 4096;
 const MINUS = 0x2d;
 /**
- * Matches blocking commands and subscriptions, whose replies can be triggered by another client's write. It is applied
- * only to the last MAX_KEPT_BYTES of the client's last chunk of requests.
+ * Matches blocking commands and subscriptions, whose replies can be triggered by another client's write. The drainer
+ * must know whether a closing connection may be waiting in such a command (`mayBeWoken`). Only the last MAX_KEPT_BYTES
+ * of the client's last chunk of requests are searched.
  */
 const WAITS =
   /(?:^|\*\d+\r\n\$\d+\r\n)(?:B[LR]POP|BRPOPLPUSH|BLMOVE|B[LZ]MPOP|BZPOPM(?:IN|AX)|XREAD(?:GROUP)?|[PS]?SUBSCRIBE)\s/i;
@@ -34,6 +35,7 @@ const NOTHING = Buffer.alloc(0);
 
 /**
  * All connections read replies into this buffer, and copy them out immediately. Without a shared buffer, Node would
+ * allocate 64 KiB for each read.
  */
 const READ_BUFFER = Buffer.allocUnsafeSlow(256 * 1024);
 
@@ -68,8 +70,9 @@ export class HeldConnection implements Draining {
   #lastRequests: Buffer | null = null;
   #mayBeWoken = false;
   /**
-   * In `draining` and `stopping`, no more requests are forwarded. In `stopping`, the proxy also keeps reading replies
-   * from the server, no matter how slowly the client reads them.
+   * `draining` follows when the client has finished sending, and `stopping` when `stop` is called. In both, no more
+   * requests are forwarded. In `stopping`, the proxy also keeps reading replies from the server, no matter how slowly
+   * the client reads them.
    */
   #state: 'open' | 'draining' | 'stopping' = 'open';
   #isServerPaused = false;
@@ -132,7 +135,8 @@ export class HeldConnection implements Draining {
   stop(): void {
     this.#finish();
     this.#state = 'stopping';
-    // Assume a blocked command. The drainer then pauses all writes, which is harmless when all connections stop.
+    // Assume that the client waits in a blocking command. This makes the drainer pause all writes, which is harmless
+    // when all connections stop.
     this.#mayBeWoken = true;
     this.#readReplies();
     this.#drain();

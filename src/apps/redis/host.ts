@@ -1,10 +1,11 @@
 /**
  * Manages one Redis server that holds a worker's state. The worker calls this class in place of a state machine.
  *
- * The server has one of two roles. Normally it is "fed" (`Feed`): the log holds Redis commands, called effects, and the
- * worker replays them into the server. When the worker leads and the server has executed all entries of earlier terms,
- * the server becomes the primary (`Primary`): it executes the commands of clients, and its effects are appended to the
- * log.
+ * The server has one of two roles:
+ * - Normally it is "fed" (`Feed`). The log holds "effects", the commands that the leader's Redis server has sent on its
+ *   replication stream, and the worker replays them into this server.
+ * - When the worker leads and the server has executed all entries of earlier terms, the server becomes the primary
+ *   (`Primary`). It then executes the commands of clients, and its effects are appended to the log.
  *
  * When an entry of a later term arrives, the primary goes back to being fed, but only if all its effects were
  * committed. Otherwise it holds writes that are not in the log. This class then reports the server as dead, and the
@@ -56,6 +57,7 @@ export class RedisHost implements EngineServer {
   readonly #joiner = new ReplicationJoiner();
   readonly #rewriter: Rewriter;
   readonly #healthCheck: HealthCheck;
+  /** Detects that a fed server has refused an effect, or has executed a write that did not come from the log. */
   readonly #audit: FeedAudit;
   #role: Feed | Primary;
   #log: EngineLog | null = null;
@@ -66,7 +68,7 @@ export class RedisHost implements EngineServer {
    * fed server is taken at this entry.
    */
   #wholeBase: SnapshotBase | null = null;
-  /** All work on the server's state runs one task at a time. Such a task is a "turn". This is the last queued turn. */
+  /** The last task that `#inTurn` has queued. These tasks, called turns here, use the server's state one at a time. */
   #turn: Promise<unknown> = Promise.resolve();
   #crash: ScriptoriumError | null = null;
   /** True if the server was abandoned because it did not answer in time. */
@@ -211,8 +213,8 @@ export class RedisHost implements EngineServer {
   }
 
   /**
-   * Processes a committed batch. For a fed server, adds the batch's effects to `effects`. For a primary, which has
-   * already executed them, reports the commit to the primary's barrier, which holds back replies until their commit.
+   * Processes a committed batch. For a fed server, adds the batch's effects to `effects`. A primary has already
+   * executed the effects. Its commit barrier is told of the commit, and can then release the replies to clients.
    */
   #take(batch: EngineBatch, effects: Uint8Array[]): void {
     const role = this.#role;
@@ -275,8 +277,8 @@ export class RedisHost implements EngineServer {
     const feed = await Feed.resume(this.control, primary.barrier.committedOffset);
     if (feed === null) throw new Error('the Redis server has executed commands that were never committed');
     this.#role = feed;
-    // Reset the audit, which treats writes from outside the log and refused effects as a divergence. Nothing that the
-    // server did as the primary is a divergence, because the other servers have followed its data.
+    // The audit must ignore the server's time as the primary. Its writes and errors in that role are no divergence,
+    // because the other servers have copied its data. So read the audit's counters once, and discard the result.
     this.#audit.fed();
     await this.#audit.isUntouched();
     this.#audit.hasRefused = false;
@@ -285,7 +287,7 @@ export class RedisHost implements EngineServer {
 
   /** Begins a copy of the server's state. Resolves with the copy and the last log entry that it includes. */
   async #dump(): Promise<readonly [Dump, SnapshotBase]> {
-    // The promise is wrapped, so that its rejection does not count as a failure of the turn.
+    // Wrap `dumped` in an object. Otherwise its rejection would fail the turn, and the server would count as dead.
     const { dumped } = await this.#inTurn(async () => {
       const role = this.#role;
       // A primary's copy includes entries that are not applied yet, and is ready only once later turns have applied
@@ -307,7 +309,10 @@ export class RedisHost implements EngineServer {
     return [await Dump.begin(this.control, position.offset), base];
   }
 
-  /** Sends traffic on the replication connection, because Redis closes idle ones. Also audits a fed server. */
+  /**
+   * Sends traffic on the replication connection, because Redis closes that connection if it is idle. Also checks that
+   * only the log has written to a fed server.
+   */
   async #keepAlive(): Promise<void> {
     await this.#inTurn(async () => {
       if (this.#role instanceof Primary) this.#role.keepAlive();
@@ -334,7 +339,7 @@ export class RedisHost implements EngineServer {
     return turn;
   }
 
-  /** Feeds the effects of the log entries `from` to `to`. */
+  /** Feeds the effects of consecutive batches. The first batch begins at the index `from`, and the last at `to`. */
   async #give(feed: Feed, effects: readonly Uint8Array[], from: Index, to: Index): Promise<void> {
     if (effects.length > 0) this.#audit.fed();
     try {
@@ -373,9 +378,11 @@ export class RedisHost implements EngineServer {
 
   /**
    * Reports to the worker that the server died while executing log entry `index`, or while loading a snapshot if
-   * `index` is null. Returns `error`. After several such reports, the worker stops before that entry or gives up, so
-   * that it does not crash forever (R33). A timeout is not reported, because the entry may merely be slow. The next
-   * server gets a longer timeout instead.
+   * `index` is null. Returns `error`.
+   *
+   * The reports prevent an endless loop of crashes (R33). After several of them, the worker stops before the blamed
+   * entry, or fails if the snapshot is blamed. A timeout is not reported, because the entry may merely be slow. The
+   * next server gets a longer timeout instead.
    */
   #blame(error: unknown, index: Index | null): unknown {
     if (!this.#isSilent && this.#crash?.code !== 'CLOSED') this.#options.worker.blame(index);
@@ -409,7 +416,8 @@ const notOurs = (index: number): ScriptoriumError =>
 
 /**
  * Remembers how earlier Redis servers of this worker died while they were fed. If a server timed out, the next server
- * gets a longer timeout. If a server crashed, the next server gets the suspect entries one batch at a time.
+ * gets a longer timeout. If a server crashed, the batches that it was being fed become suspects, and the next server
+ * gets them one at a time.
  */
 export class CrashIsolation {
   #timeoutMillis: number;
@@ -433,7 +441,7 @@ export class CrashIsolation {
     this.#timeoutMillis *= 2;
   }
 
-  /** Notes that a server died while executing one of the log entries `from` to `to`. */
+  /** Notes that a server died while it was fed the batches whose first indexes are `from` to `to`. */
   diedOver(from: Index, to: Index): void {
     this.#suspects = { from, to };
   }

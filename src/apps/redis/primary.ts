@@ -68,8 +68,9 @@ export class Primary {
       repair: this.#repair,
       append: (entry) => log.append(term, entry),
       appendStateHash: (hashes) => log.appendStateHash(term, hashes),
-      // If another worker has become the leader, its entries are applied before `catchUp` resolves. Applying them
-      // closes this primary, so the barrier releases no stale reply.
+      // The barrier calls `confirm` to check that this worker still leads. If another worker has become the leader,
+      // `catchUp` applies that worker's entries before it resolves. Applying them closes this primary, so the barrier
+      // releases no stale reply.
       confirm: () => log.catchUp(),
       committed: (offset) => this.#stream.committed(offset),
       dropped: () => this.dropClients(),
@@ -105,9 +106,10 @@ export class Primary {
   }
 
   /**
-   * Starts copying the server's state. The copy may contain effects that are not committed yet. Calls `place` when
-   * those effects are committed and no later ones are, so that the caller can note which log position the copy belongs
-   * to. Resolves with the copy and the result of `place`.
+   * Copies the server's state, and finds the position in the log to which the copy belongs. Resolves with the copy and
+   * the result of `place`.
+   * @param place - Returns the current position in the log. The copy may contain effects that are not committed yet.
+   * So `place` is called only when all effects in the copy are committed, and before any later effect is committed.
    */
   dump<Place>(place: () => Place): Promise<readonly [Dump, Place]> {
     return new Promise((resolve, reject) => {
@@ -135,8 +137,9 @@ export class Primary {
   }
 
   /**
-   * Connects a client to the server. `early` holds requests that were already read. `watch` is called with all replies
-   * that the client gets.
+   * Connects a client to the server.
+   * @param early - Requests that were already read from the client's socket.
+   * @param watch - Called with all replies that the client gets.
    */
   serve(client: Socket, early: readonly Buffer[], watch: (replies: Buffer) => void): void {
     const { socket } = this.#control.login;

@@ -30,8 +30,9 @@ type Source = Pick<RedisHost, 'serving' | 'leads' | 'otherLeader'>;
 
 export interface Caller {
   /**
-   * True if the client has shown no certificate, and so must log in with a password. The leader sees only this worker's
-   * certificate on a forwarded connection. So such a client is forwarded only if the leader's port requires passwords.
+   * True if the client has shown no certificate, and so must log in with a password. Such a client is forwarded only if
+   * the leader's port asks for passwords. Otherwise it would get in on this worker's certificate, which is the only one
+   * that the leader sees on a forwarded connection.
    */
   readonly needsPassword: boolean;
   /** Called with all replies that the client gets. */
@@ -158,8 +159,8 @@ export class Router {
 }
 
 /**
- * A replaced leader that is silent for this long counts as hung. The time can be short, because a healthy leader sends
- * its last replies before it hands over leadership.
+ * After the leader has changed, a forwarded connection to the old leader is closed once that leader has been silent for
+ * this long. The time can be short, because a healthy leader sends its last replies before it hands over leadership.
  */
 const SILENCE_MILLIS = 250;
 
@@ -210,7 +211,7 @@ class ForwardedConnection {
 const WAIT_MILLIS = 5000;
 /** The time within which a known, healthy leader can be reached. */
 const AT_ONCE_MILLIS = 500;
-/** The most request bytes that are buffered for all waiting clients of this process together. */
+/** Once all waiting clients of this process together have buffered more than this, any that sends more is paused. */
 const MAX_BYTES = 64 * 1024 * 1024;
 const NO_LEADER = resp.error('CLUSTERDOWN no leader can be reached; the command was not executed, connect again later');
 
@@ -224,6 +225,7 @@ class WaitingClient {
   readonly #socket: Socket;
   readonly #since = systemClock.now();
   #requests: Buffer[] = [];
+  /** True if the first attempt found no leader, or if the requests may have arrived while this process was stalled. */
   #isDelayed = mayBeOld();
 
   constructor(socket: Socket, first: Buffer) {
@@ -235,10 +237,10 @@ class WaitingClient {
   /**
    * Whether the client has waited so long that its requests must not be executed. The usual limit is WAIT_MILLIS.
    *
-   * A client that may have disconnected is served only if a leader is available at the first attempt, and within
-   * AT_ONCE_MILLIS. There are two such cases:
-   * - The client has closed its sending side. It may be gone, or may still be reading, as `nc` does.
-   * - The socket is paused, so a disconnect would go unnoticed.
+   * The limit is stricter for a client that may have disconnected: it is overdue after AT_ONCE_MILLIS, or at once if
+   * `#isDelayed` is set. A client may have disconnected in two cases:
+   * - It has closed its sending side. It may be gone, or may still be reading, as `nc` does.
+   * - Its socket is paused because of MAX_BYTES, so a disconnect would go unnoticed.
    */
   get isOverdue(): boolean {
     const waited = systemClock.now() - this.#since;

@@ -8,7 +8,10 @@
 import type { Socket } from 'node:net';
 
 type Parser<Reply> = (take: (reply: Reply) => void, failed: (error: Error) => void) => (bytes: Buffer) => void;
-/** Creates the error with which a call rejects, from the call's first error reply and that reply's position. */
+/**
+ * A call of `send` may hold several commands, and rejects if any of their replies is an error. This function creates
+ * the error to reject with, from the first error reply and its position among the replies.
+ */
 type Refusal = (reply: Error, position: number) => Error;
 
 interface Call<Reply> {

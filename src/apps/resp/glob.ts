@@ -1,7 +1,7 @@
 /** Matches Redis' glob patterns, which clients of the Sentinel port use to subscribe to channels with `PSUBSCRIBE`. */
 
 /**
- * Matches one token of a pattern. A token is either a character class such as `[^a-c]`, whose closing bracket may be
+ * Splits a pattern into tokens. A token is either a character class such as `[^a-c]`, whose closing bracket may be
  * missing, or a single character, which may be escaped with a backslash.
  */
 const TOKEN = /\[(\^?)((?:\\.|[^\]])*)\]?|\\?./gs;

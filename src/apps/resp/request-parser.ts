@@ -2,6 +2,9 @@
  * Parses the requests of Redis clients, which are untrusted. Unlike the available libraries, this parser allocates
  * memory only for bytes that have arrived, never for a length that a client declares (N01, N05). A request that exceeds
  * a size limit is reported as `TooLarge` and skipped, and the connection stays usable.
+ *
+ * A request is a list of "words": the command's name and its arguments. `GET key` has two words, and is normally sent
+ * as `*2\r\n$3\r\nGET\r\n$3\r\nkey\r\n`, in which `*2` declares the number of words and `$3` the length of a word.
  */
 
 const MAX_WORD_BYTES = 1024 * 1024;
@@ -37,7 +40,8 @@ const MAX_LENGTH_LINE = 32;
 const MAX_DECLARED_WORDS = 2 ** 31 - 1;
 const MAX_DECLARED_BYTES = 512 * 1024 * 1024;
 
-const WORD_HEADER_BYTES = 4; // in a log entry, each word is preceded by its length in this many bytes
+/** In a log entry, each word is preceded by its length in this many bytes. They count towards MAX_REQUEST_BYTES. */
+const WORD_HEADER_BYTES = 4;
 
 const EMPTY: Buffer = Buffer.alloc(0);
 
@@ -49,8 +53,8 @@ export class RequestParser {
   #chunks: Buffer[] = [];
   #chunkBytes = 0;
   /**
-   * How many bytes `#chunks` must hold before parsing can continue. This avoids joining the chunks of a long word
-   * repeatedly.
+   * How many bytes `#chunks` must hold before parsing can continue. A long word arrives in many chunks. Waiting for the
+   * whole word lets the parser concatenate the chunks once, rather than each time a chunk arrives.
    */
   #needed = 0;
   /** Number of words of the current request that have not arrived yet. `#words` holds those that have arrived. */
@@ -58,7 +62,7 @@ export class RequestParser {
   #words: Buffer[] = [];
   #wordBytes = 0;
   #refused = false;
-  /** Bytes of a refused request that must still be skipped. For a line of text, `#skipsLine` is set instead. */
+  /** Bytes of a `TooLarge` request that must still be skipped. For a line of text, `#skipsLine` is set instead. */
   #skipping = 0;
   #skipsLine = false;
 

@@ -12,7 +12,8 @@ export const COMMON: ResponseHeaders = {
 };
 
 /**
- * Headers for responses with a stream's content. The content may be HTML, which must not run with this origin's rights.
+ * Headers for responses that carry a stream's content. A writer may have stored HTML in the stream, so `sandbox` keeps
+ * a browser from running that HTML with the rights of this origin.
  */
 export const CONTENT: ResponseHeaders = {
   ...COMMON,
@@ -46,8 +47,9 @@ const CURSOR = { zeroMillis: Date.UTC(2024, 9, 9), intervalMillis: 20_000, maxJi
  * Returns the value for the header `stream-cursor`. A reader that waits for new records puts this cursor into the URL
  * of its next request. `echoed` is the cursor in the current request, or 0 if the request has none.
  *
- * The cursor is normally the number of the current 20 s interval. Readers then use the same URL, so a proxy can merge
- * their requests. The result always exceeds `echoed`, so that a cache cannot serve a reader the same response forever.
+ * The cursor is normally the number of the current 20 s interval. Readers that wait at the same offset then use the
+ * same URL, so a proxy can merge their requests. The result always exceeds `echoed`. If it did not, a reader could
+ * request the same URL again and again, and get the same cached response each time.
  */
 export function nextCursor(echoed: number): number {
   const current = Math.max(1, Math.floor((systemClock.wallMillis() - CURSOR.zeroMillis) / CURSOR.intervalMillis));

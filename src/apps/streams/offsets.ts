@@ -2,9 +2,11 @@
  * Converts between the record indexes of a named log and the offsets that HTTP clients see.
  *
  * An offset has the form `ORIGIN_POSITION`, two numbers of 16 digits. POSITION is twice the number of records before
- * the offset. ORIGIN is the `logId` of the last record before the offset. Records get a new `logId` after a stream is
- * deleted and created again, and after a restore. So an old offset is never applied to different records that have the
- * same indexes. Origin 0 is valid in every stream. Later ids are higher, so a stream's offsets sort correctly as text.
+ * the offset (see POSITIONS_PER_RECORD). ORIGIN is the id of the log epoch of the last record before the offset.
+ *
+ * ORIGIN is needed because indexes are reused: after a restore, and after a stream is deleted and created again. Both
+ * begin an epoch with a new id, so an old offset is not mistaken for an offset among the new records. Later epochs have
+ * higher ids, so a stream's offsets sort correctly as text. An offset with ORIGIN 0 is valid in every stream.
  */
 import { type Lineage, logIdAt } from '../logs/format/epochs.ts';
 import { malformed } from './refusal.ts';
@@ -16,9 +18,9 @@ export interface Position {
 }
 
 /**
- * Each record spans two positions, so that there is a position inside the record. A read from there returns the whole
- * record. The reference server of the Durable Streams protocol behaves that way, because its offsets count bytes. The
- * library y-durable-streams relies on this: it reads from an offset plus 1, and expects the record at that offset.
+ * The library y-durable-streams adds 1 to an offset, reads from there, and expects the record that begins at the
+ * original offset. That works with the reference server of the Durable Streams protocol, whose offsets count bytes. To
+ * make it work here too, each record spans two positions, and a read from either position returns the whole record.
  */
 const POSITIONS_PER_RECORD = 2;
 const OFFSET = /^(\d{16})_(\d{16})$/;

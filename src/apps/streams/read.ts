@@ -3,8 +3,8 @@
  * records that exist now. A long poll waits until there is a record. Server-sent events (SSE) deliver records for as
  * long as the client stays. The last two are "live" reads.
  *
- * Records come from the store in pages, and a `Chunk` encodes a page for HTTP. Live readers at the same position share
- * one waiting read and its chunk (`Feeds`).
+ * The `StreamStore` returns records in pages, and a `Chunk` encodes a page for HTTP. Live readers at the same position
+ * share one waiting query of the store, and the chunk that results from it (see `Feeds`).
  */
 
 import { systemClock } from '../../base/clock.ts';
@@ -21,14 +21,14 @@ import { parseInteger } from './request.ts';
 import type { StreamStore } from './store.ts';
 
 /**
- * The default timeout matches the protocol's reference server. It must not be shorter, because some clients take the
- * 204 response of a timed-out poll for the end of the stream, and stop reading.
+ * How long a long poll waits for a record. The default is that of the protocol's reference server. It must not be
+ * shorter, because some clients take the 204 response of a timed-out poll for the end of the stream, and stop reading.
  */
 const LONG_POLL_SECONDS = { default: 30, max: 60 };
 /**
- * If a response needs a `Content-Length`, its records are read once in advance to measure them. This is the time limit
- * for that pass. The response then includes only the records that were measured in time. The limit is half of nginx's
- * default timeout for response headers.
+ * The time limit for measuring a body. If a response needs a `Content-Length`, as in HTTP/1.0, its records are read
+ * twice: first to measure them, and then to send them. The response includes only the records that were measured in
+ * time. No header is sent until then, so the limit is half of nginx's default timeout for response headers.
  */
 const MEASURING_MILLIS = 30_000;
 /** The most records requested in one page. The store also ends a page at one mebibyte. */
@@ -48,14 +48,17 @@ interface Span {
   /** The index of the first record. `end` is the index after the last record. */
   readonly start: number;
   readonly end: number;
+  /** Whether the span reaches the current end of the stream. */
   readonly isUpToDate: boolean;
   /** Whether the span reaches the end of a closed stream, so that nothing will ever follow. */
   readonly isLast: boolean;
 }
 
-/** The state of one live read. `interrupt` ends its current wait, whether for records or for the client to read. */
+/** The state of one live read. */
 interface LiveReader {
+  /** True once the read must end: the long poll has timed out, the client has left, or the port is stopping. */
   isDismissed: boolean;
+  /** Ends the current wait, which is either for new records or for the client to take what was written. */
   interrupt(): void;
 }
 
@@ -114,7 +117,7 @@ export class Reader {
 
   /**
    * Answers a catch-up read with all records up to the current end of the stream. One page would not be enough, because
-   * the standard clients send only one request unless they follow the stream. To bound memory, the next page is read
+   * the standard clients send only one request unless they make a live read. To bound memory, the next page is read
    * only after the client has taken the previous page.
    */
   async #catchUp(exchange: Exchange, request: ReadRequest): Promise<void> {
@@ -193,8 +196,8 @@ export class Reader {
         // If the content type has changed, the encoding announced in the headers may be wrong. End the response, so
         // that the client reconnects.
         if (chunk?.isEmpty === false && chunk.stream.contentType !== stream.contentType) break;
-        // Without records, send an SSE comment. It keeps proxies from closing the connection, and reveals a client that
-        // is gone.
+        // If there are no records, send an empty SSE comment. The write keeps proxies from closing the connection, and
+        // reveals whether the client is gone.
         bytes = chunk === null || (chunk.isEmpty && !chunk.isLast) ? ':\n\n' : chunk.events(0);
       }
     } catch (error) {
@@ -228,6 +231,7 @@ function dismiss(reader: LiveReader): void {
   reader.interrupt();
 }
 
+/** Resolves when the response can take more data, or when the live read must end. */
 const drained = (exchange: Exchange, reader: LiveReader): Promise<void> =>
   new Promise((resolve) => {
     exchange.onDrain = resolve;
@@ -235,6 +239,7 @@ const drained = (exchange: Exchange, reader: LiveReader): Promise<void> =>
     if (reader.isDismissed) resolve();
   });
 
+/** Resolves when the response can take more data, or when the client has left. */
 const taken = (exchange: Exchange): Promise<void> =>
   new Promise((resolve) => {
     exchange.onDrain = resolve;
@@ -340,13 +345,13 @@ interface Subscriber {
 }
 
 /**
- * Waits for new records on behalf of live readers. All readers at the same position of a stream share one waiting read
- * and the resulting chunk. A reader requests the next chunk only after it has sent the previous chunk, so it never
- * holds more than one. A slow reader falls behind and gets reads of its own, until it has caught up with the others.
+ * Waits for new records on behalf of live readers. All readers at the same position of a stream share one waiting query
+ * of the store, and the resulting chunk. A reader requests the next chunk only after it has sent the previous chunk, so
+ * it never holds more than one. A slow reader falls behind and needs queries of its own, until it has caught up.
  */
 class Feeds {
   readonly #store: StreamStore;
-  /** The subscribers of each waiting read, by stream id and the index of the awaited record. */
+  /** The subscribers of each waiting query, by stream id and the index of the awaited record. */
   readonly #waiting = new Map<string, Set<Subscriber>>();
 
   constructor(store: StreamStore) {
@@ -383,8 +388,8 @@ class Feeds {
       this.#store.renew(log, stream, waiter),
     ]);
     checkContinuation(stream, page, last.end);
-    // A log that was not created over HTTP has no content type until its first record (an event or a dead letter) is
-    // appended. So read the description again when the first record arrives.
+    // A log that was not created over HTTP, such as one for events or dead letters, has no content type until its first
+    // record is appended. So read the description again when the first record arrives.
     const now = last.end === 1 && page.records.length > 0 ? await this.#store.describe(log, waiter) : stream;
     return new Chunk(typeof now !== 'string' && now.id === stream.id ? now : stream, page, LIVE_CHUNK_BYTES);
   }
@@ -405,15 +410,16 @@ function checkRetained(stream: Description, { firstIndex }: Page, index: number)
 }
 
 /**
- * Estimates from the previous chunk's record sizes how many records will fill LIVE_CHUNK_BYTES. Reads are limited by
- * record count, not by bytes.
+ * Returns how many records to request for the next chunk, so that they fill about LIVE_CHUNK_BYTES. The store takes a
+ * limit in records, not in bytes, so the number is estimated from the record sizes in the previous chunk.
  */
 const limitAfter = ({ isEmpty, start, end, body }: Chunk): number =>
   isEmpty ? FIRST_LIMIT : Math.min(LIVE_CHUNK_BYTES, Math.ceil((LIVE_CHUNK_BYTES * (end - start)) / (body.length + 1)));
 
 /**
- * Returns how long one read may wait for records. A stream with a TTL expires unless it is used, and each read renews
- * the TTL. Waiting for at most half the TTL therefore keeps a stream with live readers from expiring.
+ * Returns how long one query of the store may wait for records. A stream with a TTL expires unless it is used, and
+ * `Feeds` renews the TTL with each query. Waiting for at most half the TTL therefore keeps a stream with live readers
+ * from expiring.
  */
 const waitMillisOf = ({ expiry, expiryValue }: Description): number =>
   expiry === EXPIRY.ttl ? Math.min(WAIT_MILLIS.max, Math.max(WAIT_MILLIS.min, expiryValue * 500)) : WAIT_MILLIS.max;
@@ -464,7 +470,7 @@ export class Chunk implements Span {
 
   /**
    * Returns this chunk's part of a larger body that holds the records from `start` up to `end`. The part's length does
-   * not depend on `end`, so a measured length stays valid if the body is cut short.
+   * not depend on `end`. So the lengths that `measure` has added up stay valid if it then picks an earlier `end`.
    */
   asPartOf(start: number, end: number): Uint8Array {
     if (mediaTypeOf(this.stream.contentType) !== JSON_TYPE) return this.body;
@@ -475,8 +481,8 @@ export class Chunk implements Span {
   }
 
   /**
-   * Encodes the chunk as server-sent events: a data event if it has records, and a control event. The result is cached
-   * only for `echoedCursor` 0, because the control event depends on the cursor.
+   * Encodes the chunk as server-sent events: a data event if it has records, and a control event. `echoedCursor` is the
+   * `cursor` of the client's request, or 0. The control event depends on it, so only the result for 0 is cached.
    */
   events(echoedCursor: number): Buffer {
     if (echoedCursor !== 0) return this.#encode(echoedCursor);

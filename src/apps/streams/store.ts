@@ -44,8 +44,8 @@ const MAX_PENDING_BYTES = 96 * 1024 * 1024;
 /** The estimated memory that each pending operation and record takes beyond its data. */
 const OVERHEAD_BYTES = { operation: 1024, record: 128 };
 /**
- * The maximum number of operations in one command. A resent command gets its result from the client session, which
- * keeps only small results. This many operations give a result that is small enough, even with the longest answers.
+ * The maximum number of operations in one command. A command that is resent gets the result that the client session
+ * has kept, but a session keeps only results of up to 64 KiB. The answers to this many operations always fit.
  */
 const MAX_BATCHED_OPERATIONS = 1900;
 const MAX_REMEMBERED_RENEWALS = 10_000;
@@ -57,8 +57,8 @@ export class StreamStore {
   readonly #sender: Sender;
   readonly #pages: PageFetcher;
   /**
-   * This worker's last TTL renewal of each stream, by stream id. Reads before `until` reuse it instead of renewing
-   * again.
+   * This worker's last TTL renewal of each stream, by stream id. Every read must renew the TTL, but a renewal is a
+   * write. So a stream lives a little beyond its TTL (`graceMillis`), and all reads before `until` share one renewal.
    */
   readonly #renewals = new Map<number, { readonly until: number; readonly answer: Promise<Answer> }>();
   readonly #closing = new AbortController();

@@ -58,14 +58,14 @@ export class Appender {
 
   async append(exchange: Exchange, log: string): Promise<void> {
     const producer = producerIn(exchange);
-    // Each attempt parses the body again. Keeping the parsed messages between attempts would take far more memory than
-    // the raw body does.
+    // An append that arrives before its predecessors is refused, and is attempted again below. Each attempt parses the
+    // body anew, because the parsed messages would take far more memory during the wait than the raw body does.
     const attempt = (): Promise<Answer> => this.#store.apply(operationIn(exchange, log, producer), exchange);
     let answer = await attempt();
     if (producer !== null) {
       const key = `${log} ${producer.id}`;
-      // Try once more after the wait times out. The preceding append may have gone through another worker, and in that
-      // case nothing wakes this request.
+      // A wait that times out is still followed by one last attempt. The preceding append may have been stored through
+      // another worker, which cannot wake this request.
       for (let waits = true; waits && isEarly(answer) && !exchange.isAborted; ) {
         waits = await this.#progress(key, producer.sequence);
         answer = await attempt();
@@ -176,8 +176,9 @@ export class Creator {
   }
 
   /**
-   * Submits the creation. Forks are submitted one at a time, because a fork copies its source's unflushed records in
-   * memory. The state machine refuses a fork while too many records are unflushed, and the fork is then retried.
+   * Submits the operation that creates a stream or a fork. Forks are submitted one at a time, because each takes memory
+   * for a copy of those records of its source that are not yet flushed to a data blob. While too many records await a
+   * flush, the state machine refuses a fork, and this method retries it.
    */
   #apply(operation: CreateStream, exchange: Exchange): Promise<Answer> {
     if (operation.fork === null) return this.#store.apply(operation, exchange);
@@ -226,8 +227,8 @@ async function planFork(store: StreamStore, exchange: Exchange, path: string): P
   if (wantedType !== undefined && mediaTypeOf(wantedType) !== mediaType)
     throw new Refusal(409, `a fork must have the content type of its source, ${contentType}`);
   const index = forkIndex(source, position);
-  // The sub-offset moves the fork point further, beyond the offset. In a JSON stream, the sub-offset is a number of
-  // records. In other streams, it is a number of bytes of the next record, which become a new record of the fork.
+  // The sub-offset says how much the fork also takes from after the offset. In a JSON stream, it counts whole records.
+  // In other streams, it counts bytes of the record at the offset, and those bytes become a new record of the fork.
   const lastIndex = index - 1 + (mediaType === JSON_TYPE ? subOffset : 0);
   if (lastIndex >= source.nextIndex) throw overshoot();
   const part =

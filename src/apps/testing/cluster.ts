@@ -50,8 +50,8 @@ export interface TestClock {
   /**
    * Moves the time forward by whole milliseconds, and resolves when all timers that are due by then have fired. The
    * clock stops at each due time on the way, and writes a log entry there. So a timer that sets itself again can fire
-   * several times. At the end, services whose `wakeAt` has come and consumers whose records are due are woken. The call
-   * does not wait for them.
+   * several times. At the end, it wakes the services whose `wakeAt` time has come, and the consumers whose records are
+   * due. It does not wait for those services and consumers.
    * @example await cluster.clock.advance(60_000);
    * @throws BAD_OPTION, CLOSED; STATE_MACHINE_FAILED if timers set each other without delay for 1,000 entries;
    * COMMAND_FAILED, with the timer's error, if a timer has thrown since the last call. After an error, the clock stays
@@ -194,7 +194,8 @@ class OneAtATime {
       return work();
     });
     this.#last = ended.catch(() => {});
-    // `ended` now has a handler, which would hide a failure that the test does not await. So return a new promise.
+    // The `catch` above marks `ended` as handled, so its failure would go unnoticed if the test does not await it.
+    // Return a new promise, which still causes an unhandled rejection in that case.
     return ended.then();
   }
 
@@ -206,8 +207,8 @@ class OneAtATime {
 
 const FIRE = Uint8Array.of(FIRE_TIMERS);
 /**
- * Timers that set each other without delay would keep the time from advancing. `fireAllDue` gives up after this many
- * log entries, in addition to the entries that it needs for the timers that were pending at its start.
+ * Timers that set each other without delay would keep the time from advancing, so `fireAllDue` limits how many log
+ * entries it writes. The limit is this number plus the entries needed to fire the timers that were already pending.
  */
 const MAX_CHAIN_ENTRIES = 1000;
 /** Timers cannot fire while too many records of named logs are unflushed. This is the pause before the next try. */
@@ -225,12 +226,15 @@ class MovableClock {
   readonly #startMillis = systemClock.wallMillis();
   readonly #startedAt: number | null;
   #advancedMillis = 0;
-  /** For each pending `setTimer`, a function that fires it early. Services use such timers to wait for a timestamp. */
+  /**
+   * For each pending `source.setTimer`, a function that runs its callback early. A service waits for a log timestamp
+   * with such a timer. The timer counts real time, so `advance` must wake it after the clock has jumped.
+   */
   readonly #sleepers = new Set<() => void>();
 
   /**
-   * The clock for the workers. Log timestamps follow both the wall time and the monotonic time, so both must stand
-   * still. This clock therefore returns the same value for both.
+   * The clock for the workers. A leader computes log timestamps from both the wall time and the monotonic time
+   * (base/logged-clock.ts), so the test must control both. This clock returns `nowMillis` for both.
    */
   readonly source: Clock = {
     ...systemClock,

@@ -93,8 +93,8 @@ export class Servers {
         return statuses.every(({ code }) => code === next.bundle.hash) || undefined;
       });
     } catch (error) {
-      // CODE_MISSING means that the new machine has another name. That failure is not fatal: the other worker still
-      // serves.
+      // CODE_MISSING means that the new machine has another name than the one that the log belongs to. Only the
+      // restarted worker is affected, and the other still serves. Clear `#failure`, or it would make `#roll` reject.
       const isOtherMachine = isScriptoriumError(error) && error.code === 'CODE_MISSING';
       if (isOtherMachine) this.#failure = null;
       await this.#roll(old);

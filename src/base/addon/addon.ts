@@ -47,7 +47,10 @@ export interface NativeJournal {
   open(): Promise<{ readonly identity: JournalIdentity; readonly report: RecoveryReport }>;
   append(batch: Uint8Array): number;
   finishAndAppend(batches: Uint8Array, length: number): number;
-  /** `grant` is a `FastPathGrant`, and the next two methods return a `FastPathProgress` (src/core/effects.ts). */
+  /**
+   * `grant` is a `FastPathGrant`. The objects that `renewFastPath` and `revokeFastPath` return are a
+   * `FastPathProgress`. Both types are in src/core/effects.ts.
+   */
   grantFastPath(
     links: NativeLinks,
     id: number,

@@ -74,8 +74,8 @@ export interface Change {
   /** One encoded batch to append. The journal fills in its checksums. */
   readonly batch?: Uint8Array;
   /**
-   * Removes the entry at this index and all later entries. The index may lie inside a batch. Reads then still return
-   * all bytes of that batch, but its header has a lower entry count.
+   * Removes the entry at this index and all later entries. If the index lies inside a batch, that batch is not
+   * rewritten. A read still returns all of its bytes, with a header that counts only the remaining entries.
    */
   readonly truncateFrom?: number;
   /** Removes this entry and all earlier entries. */
@@ -108,7 +108,7 @@ export interface RecoveryReport {
   readonly tornBytes: number;
   /** Number of valid blocks in the data that recovery dropped. */
   readonly droppedBlocks: number;
-  /** True if the journal was idle or closed when the previous process exited. */
+  /** True if the last block holds no new data, as when the journal was idle or closed before its process exited. */
   readonly sealed: boolean;
   /** Number of damaged blocks that recovery kept, because the damage is limited to some of their batches. */
   readonly damagedBlocks: number;

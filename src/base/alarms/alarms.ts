@@ -30,8 +30,8 @@ export type Severity = 'bad' | 'warning';
  */
 export interface AlarmKind {
   /**
-   * The name of the kind. It does not change when the problem gets worse. It is a label of the metric
-   * `scriptorium_alarms`.
+   * The name of the kind, which stays the same when the problem gets worse. The metric `scriptorium_alarms` has this
+   * name as a label.
    */
   readonly code: string;
   /** How serious the problem is. While an alarm is `bad`, `scriptorium status` fails. */
@@ -151,8 +151,8 @@ export class Alarms {
   }
 
   /**
-   * Returns a view of the same list for work that ends when `signal` is aborted. Alarms raised through the view end at
-   * that moment too, except those with `forMillis`.
+   * Returns a view of the same list, for work that ends when `signal` is aborted. The abort also ends the alarms that
+   * were raised through the view, except those with `forMillis`.
    */
   until(signal: AbortSignal): Alarms {
     const view = new Alarms(this.#log, this.#clock);

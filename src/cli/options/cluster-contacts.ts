@@ -65,7 +65,8 @@ export async function contactsIn(settings: ClusterAccess & Pick<Contacts, 'scrib
 
 /**
  * Throws if no server has answered with its status. The error gives the reason for each address. If a server refused
- * the connection, for example because of a certificate, the error has that refusal's code. Otherwise it is UNREACHABLE.
+ * the connection, for example because of a certificate, the error has the code of that refusal, and otherwise the code
+ * UNREACHABLE.
  */
 export function assertReached({ scribes, workers, brokenLinks }: ClusterStatus): void {
   if (workers.length > 0 || scribes.some(answered)) return;

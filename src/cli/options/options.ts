@@ -179,7 +179,7 @@ const CUT: TextRule = {
   test: (value) => /^segment-[\da-f]{16}\.log:\d{1,10}$/.test(value),
 };
 
-/** The code that `unsafe-recover` prints with its plan, and that the operator repeats to confirm the plan. */
+/** The hex digits that `unsafe-recover` prints with its plan. The operator repeats them to confirm the plan. */
 const PLAN: TextRule = {
   placeholder: 'hex',
   rule: 'a confirmation of 12 hex digits, as printed with the plan',

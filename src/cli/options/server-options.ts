@@ -85,9 +85,9 @@ export const securityOptions = {
  * Loads the TLS credentials of a server, if it has any. Throws BAD_OPTION if the cluster requires certificates and this
  * server has none.
  *
- * `home` is the server's own directory beside the cluster file, such as `data/a`. Without `--tls`, the certificate is
- * looked for in `home/tls`. `command` is the shell command that makes a certificate for this server. It is quoted in
- * the error message.
+ * @param home - The server's own directory beside the cluster file, such as `data/a`. Without `--tls`, the certificate
+ * is looked for in `home/tls`.
+ * @param options.command - The shell command that makes a certificate for this server. The error message quotes it.
  */
 export async function securityOf(
   settings: Settings<typeof securityOptions>,
@@ -109,7 +109,8 @@ export async function securityOf(
     return { credentials: null, insecure };
   }
   if (insecure) log.warn({ directory }, 'there are certificates, so --insecure has no effect');
-  // The host on which the cluster was made has the certificate authority, so a server there renews its own certificate.
+  // On the host where the cluster was made, the certificate authority is in the directory `ca` beside the cluster file.
+  // A server on that host uses it to renew its own certificate.
   if (home !== undefined) await keepOwnCertificate({ directory, authority: join(dirname(home), 'ca'), log });
   const { credentials } = (await openSecurity(directory, log)).security;
   if (credentials?.isOptional === true)

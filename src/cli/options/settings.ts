@@ -51,7 +51,7 @@ function readToml(path: string): Record<string, unknown> {
 
 /**
  * Returns the value of `key` in the table `command` of a settings file. Returns undefined if the file or the key is
- * missing, or if the value is not a string; the command that owns the table reports a wrong type.
+ * missing, or if the value is not a string. A wrong type is reported only when `command` itself runs.
  */
 export function textInFile(path: string, command: string, key: string): string | undefined {
   const table = existsSync(path) ? readToml(path)[command] : undefined;
@@ -87,7 +87,7 @@ export function resolveSettings<O extends Options>(options: O, sources: Sources)
   const settings: Record<string, unknown> = {};
   for (const [name, option] of Object.entries(options)) {
     const own = variable(command, name);
-    // Each candidate is a value, its origin for `--print-config`, and its name in an error message.
+    // Each candidate is a triple: the value, its origin as `--print-config` shows it, and how an error names it.
     const candidates: readonly (readonly [unknown, string, string])[] = [
       [sources.flags[name], 'flag', `--${dashed(name)}`],
       [environment[own], own, own],

@@ -65,7 +65,11 @@ export const accessOptions = {
   secretFile: peerOptions.secretFile,
 };
 
-/** Returns the directory with the certificates: `given` (from `--tls`), else `beside/tls` if that exists, else null. */
+/**
+ * Returns the directory with the certificates, or null if there is none.
+ * @param given - The value of `--tls`, which takes precedence.
+ * @param beside - A directory whose subdirectory `tls` is the default, if that subdirectory exists.
+ */
 export function findCertificates(given: string | undefined, beside: string | undefined): string | null {
   const defaultDirectory = beside === undefined ? null : join(beside, 'tls');
   return given ?? (defaultDirectory !== null && existsSync(defaultDirectory) ? defaultDirectory : null);

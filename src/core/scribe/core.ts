@@ -118,7 +118,7 @@ export class ScribeCore {
     this.#commit = start.commit.index < start.logStart.index ? start.logStart : start.commit;
     this.#now = now;
     // The scribe may have crashed after storing a snapshot but before dropping the entries it covers, so drop them now.
-    // There is no need to check `mayStore`, which was checked when the snapshot was stored.
+    // Whether the scribe may store that snapshot (`mayStore`) was already checked before the crash.
     if (start.snapshot !== null) this.#dropCovered(start.snapshot);
   }
 
@@ -144,14 +144,18 @@ export class ScribeCore {
   get membershipState(): MembershipState {
     return this.#membership.membershipState;
   }
-  /** True if this scribe may store entries and snapshots. A disk outside the cluster must store neither (R26). */
+  /** True if this scribe may store entries and snapshots. It may only if it is a member or is joining (R26). */
   get mayStore(): boolean {
     return this.#membership.mayStore;
   }
-  /** True if the log may start at this snapshot. False if it is outdated or contradicts a committed entry. */
+  /**
+   * True if the scribe accepts this snapshot as the new start of its log. Among others, it refuses a snapshot that ends
+   * before the current start of the log, or that contradicts a committed entry.
+   */
   takes({ id }: SnapshotBase): boolean {
     const { terms } = this.#log;
-    // Terms never decrease along a log. A snapshot beyond the commit index with an older term is from a different log.
+    // A snapshot that ends after the last committed entry must have at least that entry's term, because terms never
+    // decrease along a log. Any other snapshot must end at an entry that this log contains.
     const isSound = id.index > this.#commit.index ? id.term >= this.#commit.term : terms.holds(id);
     return this.mayStore && isSound && id.index >= terms.base.index && !this.#jumpsTooFar(id.term);
   }
@@ -160,7 +164,10 @@ export class ScribeCore {
     const leader = this.#heard.leader;
     return leader?.linked === true ? leader.identity : null;
   }
-  /** The progress in following the leader, or null without a link to a leader. For `agreed`, see `#agreed`. */
+  /**
+   * The scribe's progress in following the leader, or null if it has no link to a leader. `agreed` is the last index
+   * that the scribe may acknowledge.
+   */
   get following(): (Pick<Leader, 'heardAt' | 'leaderTimeoutMillis' | 'commit'> & { readonly agreed: Index }) | null {
     const { leader } = this.#heard;
     return leader?.linked === true ? { ...leader, agreed: this.#agreed(leader).index } : null;
@@ -179,8 +186,9 @@ export class ScribeCore {
   }
 
   /**
-   * The leader whose appends the fast path may handle until the next step, or null. The fast path can only extend the
-   * log within one term, so the log must already end with that leader's entries. The scribe must be otherwise idle.
+   * The leader whose appends the fast path may handle until the next step, or null if the fast path must not run. The
+   * fast path can only add entries of the term with which the log already ends, so that term must be the leader's. The
+   * scribe must also have no other work, such as a vote request, a fetch or a repair.
    */
   get fastPathLeader(): Readonly<Leader> | null {
     const { leader } = this.#heard;
@@ -211,9 +219,10 @@ export class ScribeCore {
   }
 
   /**
-   * Updates the core with what the fast path has done, as if the core had done it. Call it before the next step. The
-   * core numbers its writes, and gives each write in `progress` the next number. The writes up to number `durableWrite`
-   * are durable. `now` must not be earlier than the time at which `progress` was reported.
+   * Updates the core with what the fast path has done, as if the core had done it. Call it before the next step.
+   * @param progress The fast path's report. Its writes get the next write numbers of the core, in order (see log.ts).
+   * @param durableWrite The write number up to which all writes are durable, including those in `progress`.
+   * @param now The current time. It must not be earlier than the time at which the fast path made its report.
    */
   absorb(progress: FastPathProgress, durableWrite: number, now: number): void {
     const { leader } = this.#heard;
@@ -260,7 +269,8 @@ export class ScribeCore {
         break;
       case 'damaged':
         this.#repair.damage(event.from, event.to);
-        // Acknowledgements that were not sent yet may cover the damaged entries. Drop them and send new ones (R29).
+        // Some acknowledgements may be held back until term and vote are durable, and may cover the damaged entries.
+        // Discard those acknowledgements. `#acknowledge` then sends a new one at the end of this step (R29).
         if (this.#hardState.retract()) this.#acknowledged = 0;
         break;
       case 'repaired':
@@ -389,8 +399,9 @@ export class ScribeCore {
   }
 
   /**
-   * Answers the waiting vote requests once no write is in progress, so that the candidate's log is compared with the
-   * log on disk (R4). While the current leader is alive, a request is refused anyway, so it is answered immediately.
+   * Answers the waiting vote requests. A request waits until no write is in progress, so that the candidate's log is
+   * compared with the log on disk (R4). There is one exception: while the current leader is alive, the request will be
+   * refused whatever the logs contain, so it does not wait.
    */
   #answerVotes(): void {
     for (let next = this.#waitingVotes[0]; next !== undefined; next = this.#waitingVotes[0]) {
@@ -429,8 +440,8 @@ export class ScribeCore {
   }
 
   /**
-   * Handles an append that could not be stored because the disk is full (S27). The reply reports no log conflict,
-   * because a conflict would make the leader resend the entries.
+   * Handles an append that could not be stored because the disk is full (S27). The reply acknowledges only what the
+   * scribe already has. It must not report a mismatch between the logs, or the leader would resend the entries.
    */
   #onUnstored(from: PeerKey, message: Append): void {
     const leader = this.#heardLeader(from, message);
@@ -482,13 +493,15 @@ export class ScribeCore {
     const match = matchBatches(this.#log.terms, prev, batches);
     if (match.kind === 'conflict') return 'conflict';
     if (match.truncateFrom !== null) {
-      // A leader never rewrites its log, so a message that replaces entries known to match the leader's is faulty.
+      // A leader never rewrites its own log. So if the batches would replace entries that are known to match this
+      // leader's, the sender is faulty. Ignore the batches.
       if (match.truncateFrom <= leader.matched.index) return 0;
       if (match.truncateFrom <= this.#commit.index) {
         this.#reportCommitConflict(leader);
         return 0;
       }
-      // Two logs that share an entry share its whole batch, so only a faulty peer asks to replace part of a batch.
+      // If two logs share an entry, they share its whole batch, so logs can diverge only where a batch begins. Only a
+      // faulty peer can cause a truncation in the middle of a batch.
       if (!this.#canTruncateFrom(match.truncateFrom)) return 0;
       this.#log.truncateFrom(match.truncateFrom);
       this.#repair.forgetDropped();
@@ -512,19 +525,24 @@ export class ScribeCore {
     const commit = Math.min(message.commit, leader.matched.index);
     if (commit <= this.#commit.index) return;
     this.#commit = this.#log.terms.idAt(commit);
-    // Save the commit index on disk, but not for an append that only confirms a read: reads must not cause writes.
+    // Save the commit index on disk. The exception is an append with `echo` and no new batches, which the leader sends
+    // to confirm its leadership for a read. A read must not cause a disk write.
     if (hasNewBatches || !message.echo) this.#log.saveCommitHint(this.#commit);
   }
 
-  /** Drops the entries that a stored snapshot covers. If the log disagrees, the committed snapshot wins. */
+  /**
+   * Drops the entries that a stored snapshot covers. If the log contradicts the snapshot, the whole log is dropped,
+   * because a snapshot covers only committed entries.
+   */
   #dropCovered(snapshot: SnapshotBase): void {
     const { id } = snapshot;
     if (id.index < this.#log.terms.base.index) return;
-    // Adopt the snapshot's term, to refuse leaders of earlier terms. They may not have the snapshot's entries.
+    // Adopt the snapshot's term, so that leaders of earlier terms are refused. Their logs may lack its entries.
     if (id.term > this.#hardState.current.term) this.#adopt({ term: id.term, votedFor: null });
     if (id.index > this.#commit.index) this.#commit = id;
     this.#log.startAfter(snapshot);
-    // If the snapshot has replaced entries that matched the leader's log, a peer is faulty. Forget the match.
+    // If the log was dropped although it matched the leader's beyond the snapshot, then the leader or the snapshot is
+    // faulty. The matched entries are gone, so they must not be acknowledged.
     const { leader } = this.#heard;
     if (leader !== null && leader.matched.index > this.#log.tail.index) leader.matched = ORIGIN;
     this.#repair.forgetDropped();
@@ -588,7 +606,7 @@ export class ScribeCore {
     return { kind: 'appendReply', term, incarnation, durable, conflict, round, leaseMillis, fsyncMicros };
   }
 
-  /** Changes the term or the vote. A higher term also forgets the old leader, and stops any fetch that it requested. */
+  /** Changes the term or the vote. If the term rises, the scribe forgets its leader and stops any running fetch. */
   #adopt(hardState: HardState): void {
     if (hardState.term > this.#hardState.current.term) {
       this.#heard.forget();

@@ -1,8 +1,8 @@
 /**
  * The current leader, as a scribe sees it. A worker that is cut off from a healthy leader must not be able to depose
  * that leader. So the scribe votes for no other worker while the leader is live (R8) or holds a lease (R22). The scribe
- * also notifies the workers when a new leader appears, and when the leader's link closes. The second notice lets a
- * failover start immediately (R9).
+ * also notifies the workers when a new leader appears, and when the leader's link closes. The notice of a closed link
+ * lets a failover start immediately (R9).
  */
 import { assert } from '../assert.ts';
 import type { Peer, ScribeOptions, Send } from '../effects.ts';
@@ -23,8 +23,8 @@ export interface Leader {
   /** The commit index that the leader last reported. The scribe's own log may end before this index. */
   commit: Index;
   /**
-   * The highest round number that the leader has sent. The leader starts a new round to confirm for a read that it
-   * still leads, and the scribe's replies repeat the number (R19).
+   * The highest round number that the leader has sent. Before it answers a read, a leader confirms that it still leads:
+   * it sends a new round number, and waits until a quorum of scribes repeats that number in their replies (R19).
    */
   round: number;
   /** The lease that the scribe last granted this leader, in milliseconds (R22). */
@@ -48,12 +48,15 @@ class VotePromise {
   /** When the promise ends. It never moves to an earlier time. */
   #until = Number.NEGATIVE_INFINITY;
   /**
-   * Term of the leader that got the promise. Only that leader or a later one can release the scribe from the promise,
-   * by asking another worker to take over.
+   * Term of the leader that got the promise. A leader can lift the promise by asking another worker to take over, but
+   * only if its own term is at least this one.
    */
   #term: Term;
 
-  /** `term` was recovered from disk. A lease from before the restart belongs to this term or an earlier one. */
+  /**
+   * `term` is the scribe's term as recovered from disk. Any lease from before the restart was granted in that term or
+   * an earlier one.
+   */
   constructor({ maxLeaseMillis, presumedLeaseMillis }: ScribeOptions, term: Term, now: number) {
     this.#maxMillis = maxLeaseMillis;
     this.#term = term;
@@ -107,7 +110,10 @@ export class CurrentLeader {
     return this.#noticeAt;
   }
 
-  /** True if the scribe must refuse to vote. For `askedIn`, see `VotePromise.forbids`. */
+  /**
+   * True if the scribe must refuse to vote. `askedIn` is the term of the leader that asked the candidate to take over,
+   * or null if no leader did.
+   */
   forbids(askedIn: Term | null, now: number): boolean {
     return (askedIn === null && this.#isLive(now)) || this.#promise.forbids(askedIn, now);
   }

@@ -1,8 +1,9 @@
 /**
  * Serves this scribe's durable log to workers and scribes that are catching up. A reader asks for the entries after a
- * given entry, `prev`, and gets them only if this log contains `prev` (R6). If the requested entries are damaged on
- * disk, the reply says so. It must not claim that the log ends at `prev`, because a candidate would then miss a
- * committed entry (R29).
+ * given entry, `prev`, and gets them only if this log contains `prev` (R6).
+ *
+ * If the entry after `prev` is damaged on disk, the reply says so. The reply must not claim that the log ends at
+ * `prev`. The damaged entry may be committed, and a candidate that believed the reply would lead without it (R29).
  */
 
 import { assert } from '../assert.ts';
@@ -20,14 +21,14 @@ const MAX_READ_BYTES = 4 * 1024 * 1024;
 interface Pending {
   readonly to: PeerKey;
   readonly read: Read;
-  /** The log's count of truncations when the read began. If the count changes, the read may return replaced entries. */
+  /** How often the log had been truncated when the read began. After another truncation, the result may be stale. */
   readonly truncations: number;
 }
 
 export class ScribeReads {
   readonly #log: ScribeLog;
   readonly #repair: ScribeRepair;
-  /** The reads in progress, keyed by the token of their journal read. At most `MAX_CATCH_UP_READS` for each peer. */
+  /** The journal reads in progress, by their id (`ReadLog.token`). At most `MAX_CATCH_UP_READS` for each peer. */
   readonly #pending = new Map<number, Pending>();
   #nextToken = 1;
 
@@ -46,8 +47,9 @@ export class ScribeReads {
       read: null,
     });
     const { terms, durableTail } = this.#log;
-    // If this log does not contain `prev`, the reply is normally `conflict`, with an earlier entry to retry from. At
-    // the very start of this log there is no earlier entry, so the reply is `gone`.
+    // If this log does not contain `prev`, the reply is normally `conflict`, with an earlier entry to retry from. But
+    // no retry can start before `terms.base`, the last entry that was dropped. So if `prev` lies before that entry, or
+    // has its index and another term, the reply is `gone`.
     const isAtStart = read.prev.index === terms.base.index && !terms.holds(read.prev);
     if (read.prev.index < terms.base.index || isAtStart) return now('gone', terms.base);
     if (read.asOf !== null && !this.#holdsDurably(read.asOf)) return now('unable');

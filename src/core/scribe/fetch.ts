@@ -85,7 +85,11 @@ export class ScribeFetch {
     return { prev, batches };
   }
 
-  /** Returns the next request, if one is due. `drained` is true if no journal write is in progress. */
+  /**
+   * Returns the next request, if one is due. Ends the fetch if it is complete or has timed out.
+   *
+   * @param drained true if no journal write is in progress, which means that the previous chunk is durable.
+   */
   poll(now: number, drained: boolean): readonly Send[] {
     const task = this.#task;
     if (task === null) return [];
@@ -99,6 +103,7 @@ export class ScribeFetch {
     return [{ to: source, message: { kind: 'read', request, prev, asOf: upTo, maxBytes: CHUNK_BYTES } }];
   }
 
+  /** Moves `prev` back, because the source's log does not contain it. `hint` is the source's suggestion. */
   #stepBack(task: Task, hint: EntryId): null {
     const prev = this.#log.terms.hintFor(hint);
     if (prev.index < task.prev.index) task.prev = prev;

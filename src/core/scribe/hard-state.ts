@@ -14,7 +14,7 @@ export class OwnHardState {
   readonly #log: ScribeLog;
   /** The newest term and vote, durable or not. The term never decreases, and the vote changes only with the term. */
   #current: HardState;
-  /** Number of the journal write that stores the current term and vote. 0 if they were recovered from disk. */
+  /** The number that `#log` gave to the write of the current term and vote. 0 if they were recovered from disk. */
   #hardStateWrite = 0;
   /** Replies that wait until a journal write is durable, in the order of the writes. */
   #held: { write: number; send: Send }[] = [];

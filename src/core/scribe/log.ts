@@ -23,9 +23,9 @@ import {
 } from '../types.ts';
 
 /**
- * Returns the configuration in force at the start of the log, or an empty list if no entries were dropped yet. The
- * configuration's entry was dropped, so only the snapshot that ends at `logStart` has it. If the scribe does not have
- * that snapshot, the configuration is returned as unreadable (null).
+ * Returns a list with the configuration that was in force at the start of the log. The list is empty if the log has
+ * never dropped any entries. Otherwise the entry with that configuration is gone, and only the snapshot that ends at
+ * `logStart` still has it. If the scribe lacks that snapshot, the configuration is returned as unreadable (null).
  */
 function baseConfiguration({ snapshot, logStart }: ScribeStart): readonly FoundConfiguration[] {
   if (logStart.index === 0) return [];
@@ -41,7 +41,10 @@ export class ScribeLog {
   #written = 0;
   /** Number of the last write that is durable. It never decreases, and never exceeds `#written`. */
   #durableWrite = 0;
-  /** The entries up to this index survive a crash. A truncation lowers the index before it is itself durable. */
+  /**
+   * The entries up to this index survive a crash. A truncation lowers this index immediately, without waiting until the
+   * truncation is on disk.
+   */
   #durableIndex: Index;
   /** Appends in progress, oldest first: the number of each write, and how far the log is durable after that write. */
   #inFlight: { write: number; tailIndex: Index }[] = [];
@@ -76,7 +79,7 @@ export class ScribeLog {
     return this.#durableWrite === this.#written;
   }
 
-  /** Number of truncations so far. A read is not valid if this number changed while the read was in progress. */
+  /** Number of truncations so far. A read of the log is invalid if this number changed while it was in progress. */
   get truncations(): number {
     return this.#truncations;
   }
@@ -116,7 +119,8 @@ export class ScribeLog {
 
   /**
    * True if an append of `batches` after the entry `prev` shows that the sender's log cannot contain `terms.base`, the
-   * last entry that this scribe has dropped.
+   * last entry that this scribe has dropped. That is so if the append has a different term at the index of
+   * `terms.base`, or a higher term at an earlier index (terms never decrease along a log).
    */
   contradictsStart(prev: EntryId, batches: readonly Batch[]): boolean {
     const { base } = this.terms;
@@ -145,8 +149,8 @@ export class ScribeLog {
   }
 
   /**
-   * Makes the log start after the last entry that a durable snapshot covers. The log may start there already, if the
-   * snapshot replaces a damaged copy of itself. In that case, only the configuration is taken from the snapshot.
+   * Makes the log start after the last entry that a durable snapshot covers. The log may start there already, as when
+   * the scribe has fetched a good copy of a damaged snapshot. Then only the snapshot's configuration is taken over.
    */
   startAfter({ id, configuration }: SnapshotBase): void {
     assert(id.index >= this.terms.base.index, 'the start of the log never moves back');
@@ -155,9 +159,11 @@ export class ScribeLog {
   }
 
   /**
-   * Drops all entries up to `id`, the last entry of a snapshot. If the log does not contain that entry, the whole log
-   * is dropped: it is too short, or its end comes from a deposed leader. That can take two journal writes. A crash
-   * between them does no harm, because the scribe finds the snapshot at its next start and drops the log again.
+   * Drops all entries up to `id`, the last entry of a snapshot.
+   *
+   * The log may not contain that entry, because the log is too short or ends with entries of a deposed leader. Then the
+   * whole log is dropped, which can take two journal writes. A crash between the two writes does no harm: at its next
+   * start, the scribe finds the snapshot and drops the log again.
    */
   #dropThrough(id: EntryId): void {
     if (this.terms.holds(id)) this.terms.dropThrough(id.index);

@@ -1,7 +1,10 @@
 /**
- * Repairs the parts of a scribe's log that the disk cannot read (R29), by requesting the lost batches from one peer
- * after another. A part counts as damaged until its repair is durable. Only one request is in flight at a time, to
- * bound memory. The scribe can still vote, because it knows the indexes and terms of the damaged entries.
+ * Repairs the parts of a scribe's log that the disk cannot read (R29), by requesting the lost batches from other
+ * scribes. A part counts as damaged until its repair is durable. Meanwhile the scribe can still vote, because it knows
+ * the indexes and terms of the damaged entries.
+ *
+ * One *attempt* asks one peer for one damaged range. To bound memory, only one attempt runs at a time. In one *round*
+ * of attempts, every peer is asked for every damaged range.
  */
 
 import { assert } from '../assert.ts';
@@ -12,7 +15,10 @@ import type { ScribeLog } from './log.ts';
 
 /** Maximum bytes of entries in one request. */
 const CHUNK_BYTES = 128 * 1024;
-/** The number of the first repair request. It is so high that it cannot collide with the scribe's other reads (R16). */
+/**
+ * The number of the first repair request. A scribe that catches up also sends `read` requests (fetch.ts, R16), which it
+ * numbers from 1. Repairs start far above those numbers, so that the replies cannot be confused.
+ */
 const FIRST_REQUEST = 2 ** 32;
 
 /** The log indexes from `from` to `to`, both included. */
@@ -32,8 +38,8 @@ interface Task {
   /** When this attempt counts as failed, unless the range has been repaired. */
   deadline: number;
   /**
-   * True for the last attempt of a round, in which every peer is asked for every damaged range. This attempt lasts
-   * until its deadline even if the peer has nothing, which makes a pause before the next round.
+   * True for the last attempt of a round. This attempt lasts until its deadline even if the peer answers that it has
+   * nothing, so that there is a pause before the next round.
    */
   readonly isLast: boolean;
 }
@@ -112,7 +118,7 @@ export class ScribeRepair {
     return found;
   }
 
-  /** Returns those of the leader's `batches` that are damaged on this disk, and can therefore serve as repairs. */
+  /** Returns the `batches` from the leader whose local copies are damaged. They can replace those copies. */
   offered(batches: readonly Batch[]): readonly Batch[] {
     if (this.#damaged.length === 0) return [];
     return batches.filter(

@@ -3,12 +3,14 @@
  * before it asks for votes. A learner does it when the leader no longer has the entries in memory. A scribe that is
  * read from is called a donor.
  *
- * Each request names the index and term of the entry before the wanted entries, and a donor sends entries only if its
- * log contains that entry. So entries are appended only where they continue this worker's log (R6).
+ * Each request names the index and term of the entry before the wanted entries, called `prev`. A donor sends entries
+ * only if its log contains `prev`. So entries are appended only where they continue this worker's log (R6).
  *
- * A long gap is split into pieces, which are read from several donors in parallel and appended in order. Except for the
- * first piece, the worker does not know the term of the entry before a piece. It guesses that term, and the donor
- * corrects a wrong guess (R18). If a donor fails or sends invalid data, its pieces are read from the other donors.
+ * A long gap is split into pieces, which are read from several donors in parallel and appended in order. The `prev` of
+ * the first piece is the last entry of this worker's log. For a later piece, the worker does not have `prev` yet, and
+ * must guess its term. The donor corrects a wrong guess (R18).
+ *
+ * If a donor fails or sends invalid data, its pieces are read from the other donors.
  */
 import { assert } from '../assert.ts';
 import { MAX_CATCH_UP_READS } from '../limits.ts';
@@ -18,7 +20,10 @@ import type { WorkerState } from './state.ts';
 
 /** Minimum size of a catch-up read in bytes, used for scribes on a very slow link. */
 const MIN_READ_BYTES = 16 * 1024;
-/** The read size and the estimate of entries per read grow slowly, by 1/16 per read, so as not to overload a link. */
+/**
+ * Makes reads grow slowly, so as not to overload a link. After each full-size read, the read size grows by 1/16, and
+ * the estimate of entries per read rises by 1/16 of its difference from the actual count.
+ */
 const GROWTH_DIVISOR = 16;
 /** After this many wrong guesses of the term before the requested entries, the worker stops reading from the scribe. */
 const MAX_TRIES = 3;
@@ -26,7 +31,7 @@ const MAX_TRIES = 3;
 /** `failed`: no scribe is left that can serve the remaining entries. Entries already read are kept. */
 export type CatchUpResult = 'going' | 'done' | 'failed';
 
-/** A scribe to read missing entries from, up to the entry `asOf`. If its log does not contain `asOf`, it refuses. */
+/** A scribe to read missing entries from, up to the entry `asOf`. The scribe refuses if its log lacks `asOf`. */
 export interface Donor {
   readonly key: PeerKey;
   readonly asOf: EntryId;
@@ -35,7 +40,7 @@ export interface Donor {
 /** What this catch-up knows about one donor. */
 interface DonorState {
   readonly asOf: EntryId;
-  /** The index before each entry that this scribe cannot read from its disk: 7 means that entry 8 is damaged (R29). */
+  /** The `prev.index` of each read that hit a damaged entry on this scribe: 7 means that entry 8 is damaged (R29). */
   readonly unread: Set<Index>;
 }
 
@@ -79,8 +84,8 @@ function isSound({ prev, asOf, maxBytes }: Piece, batches: readonly Batch[]): bo
 }
 
 /**
- * Returns those of a scribe's batches that come after `tail`, the last entry of this worker's log. Returns null if they
- * do not continue that log (R6).
+ * Returns those of a donor's `batches` that come after `tail`, the last entry of this worker's log. Returns null if
+ * they do not continue that log (R6). `prev` is the entry after which the batches were requested.
  */
 function missingBatches(tail: EntryId, prev: EntryId, batches: readonly Batch[]): readonly Batch[] | null {
   const at = batches.findIndex((batch) => lastIndex(batch) > tail.index);
@@ -100,7 +105,10 @@ export class CatchUp {
   #pieces: Piece[] = [];
   /** Index of the last entry that this worker has read from a scribe and appended to its log; 0 if there is none. */
   #read: Index = 0;
-  /** Low estimate of how many log entries a scribe returns per full-size read; 0 before the first such read. */
+  /**
+   * A low estimate of how many entries a full-size read returns; 0 before the first such read. A read is of full size
+   * if it asks for `#readBytes`, and its answer does not reach the donor's `asOf`.
+   */
   #entriesPerRead = 0;
   /** The term that the next missing entries probably have. A read must name a term; the scribe corrects a wrong one. */
   #term: Term = 0;
@@ -182,7 +190,7 @@ export class CatchUp {
     return this.#advance();
   }
 
-  /** Continues after the state machine has applied entries, which may end a pause. */
+  /** Call this when the state machine has applied entries. That may end a pause in reading (`#isPaused`). */
   resume(): CatchUpResult {
     return this.#advance();
   }
@@ -243,7 +251,8 @@ export class CatchUp {
       this.#pieces.shift();
       const { batches, commit } = head.answer;
       const fresh = missingBatches(log.tail, head.prev, batches);
-      // Batches are never split. If a received batch overlaps this log only partly, the scribe that sent it is faulty.
+      // Batches are never split, so a batch that answers a read after the tail must begin right after the tail. A donor
+      // whose batch begins earlier is faulty.
       if (fresh === null && sameId(head.prev, log.tail)) this.#giveUp(head.donor);
       if (fresh === null || fresh.length === 0) continue;
       for (const batch of fresh) this.#state.append(batch);
@@ -253,7 +262,10 @@ export class CatchUp {
     }
   }
 
-  /** Requests the entries after the end of this log and after each answered piece, unless a piece covers them. */
+  /**
+   * Fills the gaps between pieces. The end of a piece is known only when its answer has arrived. So this requests the
+   * entries after the end of this log and after each answered piece, unless the next piece already begins there.
+   */
   #askForGaps(): void {
     let end: EntryId | null = this.#state.log.tail;
     for (const piece of [...this.#pieces]) {
@@ -276,7 +288,10 @@ export class CatchUp {
     return this.#state.readBytes;
   }
 
-  /** Requests entries after `prev`, as far as the index `before`. Returns undefined if no read can start now. */
+  /**
+   * Requests the entries after `prev`. `before` is the index of the last wanted entry, or infinite. It only scales down
+   * the request's size in bytes, so the answer may end earlier or later. Returns undefined if no read can start now.
+   */
   #ask(prev: EntryId, before: Index): Piece | undefined {
     const hasSpace = this.#underWay().length < MAX_CATCH_UP_READS && this.#pieces.length < 2 * MAX_CATCH_UP_READS;
     if (!hasSpace) return undefined;
@@ -294,8 +309,8 @@ export class CatchUp {
   }
 
   /**
-   * Returns the least busy donor that can answer a read after `prev`. Either the donor has later entries, or its log is
-   * of a later term, so that it can show that `prev` is outdated.
+   * Returns the least busy donor that can answer a read after `prev`. Such a donor either has entries after `prev`, or
+   * has an entry of a later term. In the second case, its answer can show that `prev` must be truncated.
    */
   #leastBusyDonor(prev: EntryId): PeerKey | undefined {
     let best: PeerKey | undefined;
@@ -344,9 +359,9 @@ export class CatchUp {
     const { log, commit, accepted } = this.#state;
     const common = log.hintFor(hint);
     this.#isRefuted ||= hint.index < commit;
-    // Never truncate entries that are committed, or that the current leader or a scribe has just sent. If the donor
-    // contradicts such entries, stop reading from it. Otherwise a faulty scribe could make this worker truncate and
-    // read the same entries forever.
+    // Never truncate entries that are committed, that are known to match the leader's log (`accepted`), or that this
+    // catch-up has appended (`#read`). If the donor contradicts such entries, stop reading from it. Otherwise a faulty
+    // scribe could make this worker truncate and read the same entries forever.
     if (common.index >= prev.index || common.index < Math.max(commit, accepted, this.#read)) {
       this.#giveUp(donor);
       return;

@@ -52,13 +52,13 @@ import { Leadership } from './leadership.ts';
 import type { Resumption } from './resumption.ts';
 import { type KnownLeader, WorkerState } from './state.ts';
 
-/**
- * When this worker last received a message from a leader, how long that leader may be silent before it counts as dead,
- * and the highest commit index that any leader has reported.
- */
+/** What this worker last heard from a leader. */
 export interface LeaderContact {
+  /** When the last message from a leader arrived. */
   readonly at: number;
+  /** How long that leader may be silent before it counts as dead. */
   readonly leaderTimeoutMillis: number;
+  /** The highest commit index that any leader has reported. */
   readonly commit: Index;
 }
 
@@ -72,8 +72,8 @@ export class WorkerCore {
   /** Non-null if and only if the role is `leader`. */
   #leadership: Leadership | null = null;
   /**
-   * Non-null after this worker has lost its quorum as leader, while it waits to lead again. It does so if the quorum
-   * returns before another worker is elected.
+   * Non-null while this worker waits to lead again in the same term, after it has lost its quorum as leader. It leads
+   * again if the quorum returns before another worker is elected.
    */
   #resumption: Resumption | null = null;
   /** True if the last election was started by a leadership transfer. */
@@ -121,8 +121,8 @@ export class WorkerCore {
     return this.#state.missingEntry?.index ?? this.#state.halted;
   }
   /**
-   * A committed entry that is missing from the leader's log (R31). If no worker leads, it is missing from the most
-   * up-to-date log among the scribes. Null if no such entry is known.
+   * A committed entry that is missing from the leader's log, or, while no worker leads, from the most up-to-date log
+   * among the scribes (R31). Null if no such entry is known.
    */
   get missingEntry(): MissingEntry | null {
     return this.#state.missingEntry;
@@ -321,8 +321,8 @@ export class WorkerCore {
   }
 
   /**
-   * Handles a scribe's report of a term that is implausibly far ahead. The report is passed only to a running election,
-   * which accepts the term only if a quorum agrees (P26).
+   * Handles a probe reply with a term that is implausibly far ahead (`#jumpsTooFar`). One scribe alone cannot make this
+   * worker adopt such a term. The reply goes only to a running election, which needs a quorum to agree (P26).
    */
   #onFarTerm(from: PeerKey, reply: ProbeReply): void {
     if (this.#resumption !== null) this.#abandonResumption();
@@ -336,7 +336,9 @@ export class WorkerCore {
 
   /**
    * Handles a message from a leader. If this worker leads too, it ignores the message unless the sender's term is
-   * higher. The callback `take` processes the message, and returns false if the sender is not accepted as the leader.
+   * higher.
+   * @param commit The index up to which the message shows that entries are committed.
+   * @param take Processes the message. Returns false if the sender is not accepted as the leader.
    */
   #onLeader({ term, leaderTimeoutMillis }: Append | Fetch, commit: Index, take: () => boolean): void {
     if (this.#holdsTerm && term <= this.#state.term) return;
@@ -424,7 +426,10 @@ export class WorkerCore {
     this.#startElectionInTurn();
   }
 
-  /** Starts an election if this worker's turn to replace a lost leader has come. */
+  /**
+   * Starts an election if this worker's turn has come. Workers take turns to replace a lost leader, so that they do not
+   * split the votes (election-timing.ts).
+   */
   #startElectionInTurn(): void {
     if (this.#holdsTerm || this.#election !== null) return;
     if (this.#electionTiming.standAt <= this.#state.now) this.#startElection(null);
@@ -462,8 +467,9 @@ export class WorkerCore {
     const { now, options, random } = this.#state;
     if (result.kind === 'won') this.#lead(result.term, result.caughtUp);
     else if (result.kind === 'leader-lives') {
-      // Another server may have reported a leader in a term that no quorum has reached. Such a leader was never
-      // elected. Forget that leader, or its high term would keep this worker from following the real leader (P26).
+      // A quorum has a live leader, and no leader above `result.term` was elected. If another server has told this
+      // worker of a leader in a higher term, that report was false. Forget the reported leader, or its high term would
+      // keep this worker from following the real one (P26).
       if ((this.#state.leader?.term ?? 0) > result.term) {
         this.#following.forgetLeader();
         this.#electionTiming.leaderHeard(Number.POSITIVE_INFINITY, true);
@@ -472,7 +478,7 @@ export class WorkerCore {
     } else this.#electionAt = now + options.heartbeatMillis + random() * options.electionTimeoutMinMillis;
   }
 
-  /** Becomes the leader of `term`. `caughtUp` has the scribes whose logs are known to end where this worker's ends. */
+  /** Becomes the leader of `term`. `caughtUp` has the scribes whose logs are known to end at this worker's tail. */
   #lead(term: Term, caughtUp: ReadonlySet<PeerKey>): void {
     assert(this.#leadership === null, 'a worker that becomes leader does not lead already');
     assert(this.#election === null, 'the election is over before its winner leads');

@@ -1,7 +1,11 @@
 /**
  * Lets a leader detect a scribe whose disk has lost data but kept its storage uuid, for example after a restore from a
  * backup or a VM snapshot (R26). Such a scribe may have forgotten votes and entries, so it must no longer count towards
- * a quorum. A disk can be restored only while its scribe is down, so one probe after each reconnect is enough.
+ * a quorum.
+ *
+ * When a scribe connects, the leader sends it a probe, which asks for its term and the last entry of its log. The
+ * leader compares the reply with what the scribe has acknowledged before. A disk can be restored only while its scribe
+ * is down, so one probe after each reconnect is enough.
  */
 import type { PeerKey, ProbeReply } from '../messages.ts';
 import type { EntryId, Term } from '../types.ts';
@@ -33,7 +37,12 @@ export class DiskWatch {
   }
 }
 
-/** True if the answer shows that a scribe has lost an entry that it acknowledged in `term`. */
+/**
+ * True if the answer shows that a scribe has lost data.
+ *
+ * @param acknowledged the last entry that the scribe has acknowledged to the leader.
+ * @param term the leader's term, in which the scribe did so.
+ */
 export function isMissing(answer: ProbeReply, acknowledged: EntryId, term: Term): boolean {
   // A newer leader may have replaced log entries. Then a missing entry does not show that the disk has lost data.
   if (acknowledged.index === 0 || answer.term > term) return false;

@@ -13,16 +13,19 @@ import { compareIds, type Index, type Term } from '../types.ts';
 import { couldVote } from '../vote-rule.ts';
 import type { WorkerState } from './state.ts';
 
-/** The time between two turns, as a share of the election timeout. It is long enough for a worker to win. */
+/** The time between two turns, as a share of the election timeout. It is long enough to win an election. */
 const TURN = 0.1;
 /**
  * A worker that is missing log entries waits longer before it starts an election. Each doubling of the number of
- * missing entries adds this share of the election timeout.
+ * missing entries adds this share of the election timeout, up to a total of MAX_FOR_LAG.
  */
 const LAG_PER_DOUBLING = 0.0125;
 const MAX_FOR_LAG = 0.25;
 
-/** Reports of scribes whose links to the leader have closed, and when the first of them arrived. */
+/**
+ * Each report of a lost leader includes the answer that the scribe would give to an election probe. An election that
+ * starts with a quorum of these `answers` can skip the probe. `since` is when the first report arrived.
+ */
 export interface ProbeResults {
   readonly answers: ReadonlyMap<PeerKey, ProbeReply>;
   readonly since: number;
@@ -38,11 +41,12 @@ export class ElectionTiming {
   /** When those reports reached a vote quorum. Null if they have not. */
   #quorumAt: number | null = null;
   /**
-   * When the leader was lost, and its term. `waitShare` is how long to wait for an election if no quorum of scribes
-   * reports the loss, as a share of the election timeout. Null while the leader is believed to be alive.
+   * When this worker noticed the loss of the leader, and that leader's term. Null while the leader is believed to be
+   * alive. If no quorum of scribes reports the loss, this worker has no turn. It then starts an election after the
+   * random delay `waitShare`, which is a share of the election timeout.
    */
   #missed: { readonly at: number; readonly term: Term; readonly waitShare: number } | null = null;
-  /** True if this worker has used its turn. Further attempts wait for the ordinary election timeout. */
+  /** True if this worker has used its turn to start an election. Later attempts wait for the election timeout. */
   #stood = false;
 
   constructor(state: WorkerState) {
@@ -78,7 +82,7 @@ export class ElectionTiming {
     this.#miss(Math.max(...[...this.#told.values()].map(({ answer }) => answer.term)));
   }
 
-  /** Records that the leader seems to be lost: its link has closed, or another server knows no leader. */
+  /** Records that the leader seems to be lost: this worker's link to it has closed, or a server knows of no leader. */
   miss(): void {
     this.#miss(this.#state.leader?.term ?? 0);
   }
@@ -102,8 +106,8 @@ export class ElectionTiming {
   }
 
   /**
-   * Marks this worker's turn as used, and returns the scribes' reports. Returns no reports if the first is older than
-   * one heartbeat, because the leader may have come back since (R7).
+   * Marks this worker's turn as used, and returns the probe answers from the scribes' reports. Returns no answers if
+   * the first report is older than one heartbeat interval, because the leader may have come back since (R7).
    */
   take(): ProbeResults {
     const { now, options } = this.#state;
@@ -117,7 +121,7 @@ export class ElectionTiming {
     return results;
   }
 
-  /** True for one election timeout after the first report of a lost leader. After that, `told` discards the reports. */
+  /** True for one election timeout after the first report. Once it is false, the next report discards the old ones. */
   get #isFresh(): boolean {
     const { now, options } = this.#state;
     return this.#told.size > 0 && now - this.#toldAt < options.electionTimeoutMinMillis;

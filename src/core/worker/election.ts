@@ -10,6 +10,9 @@
  *
  * If the worker's log is up to date, that takes two round trips and one fsync. Safety rests on the votes alone: each is
  * a durable promise of one scribe to one incarnation in one term (R1, R3).
+ *
+ * A faulty scribe may report an absurdly high term (P26). So the election goes by the "settled" term: the highest term
+ * within the quorum that has reported the lowest terms. If three scribes report 7, 8 and 2^50, that is 8.
  */
 
 import { assert } from '../assert.ts';
@@ -33,7 +36,7 @@ import type { WorkerState } from './state.ts';
 
 export type ElectionResult =
   | { readonly kind: 'going' }
-  /** This worker was elected for `term`. `caughtUp`: voters whose logs end exactly where this worker's log ends. */
+  /** This worker was elected for `term`. `caughtUp` lists the voters whose logs end exactly where its own log ends. */
   | { readonly kind: 'won'; readonly term: Term; readonly caughtUp: ReadonlySet<PeerKey> }
   /** A commit quorum is in contact with a live leader. No leader of a term above `term` has been elected. */
   | { readonly kind: 'leader-lives'; readonly term: Term }
@@ -55,7 +58,10 @@ export class Election {
   #probedIn: LoggedConfiguration;
   /** The time at which the election is lost if the probing or voting phase has not finished. */
   #deadline = 0;
-  /** True while the election waits for all voters and not just a quorum: one more voter may know of more entries. */
+  /**
+   * True while the election waits for answers from all voters, and not just from a quorum. It waits if this worker has
+   * no entries yet, because another voter may know of more entries (R31), or if the reported terms are far apart.
+   */
   #awaitsAllVoters = false;
   /** The time at which the wait for all voters ends. */
   #awaitsAllUntil = 0;
@@ -75,13 +81,16 @@ export class Election {
   #catchUp: CatchUp | null = null;
   /** The last index of this worker's log when the catch-up began. */
   #readFrom: Index = 0;
-  /** Scribes that this election ignores. Their last log entry cannot be read, or contradicts a committed entry. */
+  /** Scribes that this election ignores, because their last log entry cannot be read or contradicts a committed one. */
   readonly #ignored = new Set<PeerKey>();
   /** True if the scribes' most complete log lacks an entry that this worker knows to be committed (R31). */
   #isRefuted = false;
   /** Scribes that have the next entry this worker needs but cannot read it from disk (R29). */
   readonly #unreadable = new Set<PeerKey>();
-  /** The last index of this worker's log when `#unreadable` was last filled. If the log has grown, it is not stuck. */
+  /**
+   * The last index of this worker's log when scribes were last added to `#unreadable`. As long as the log still ends
+   * there, the worker is stuck before the unreadable entry.
+   */
   #unreadableAfter: Index = 0;
 
   constructor(state: WorkerState, askedIn: Term | null) {
@@ -91,8 +100,8 @@ export class Election {
   }
 
   /**
-   * Starts the election by probing all scribes. A scribe that reports the loss of its leader includes the answer that
-   * it would give to a probe. If `answers` has such reports from a quorum, no probe is needed (R9).
+   * Starts the election by probing all scribes, unless `answers` already comes from a quorum (R9). These answers arrive
+   * unasked: a scribe that reports the loss of its leader includes the answer that it would give to a probe.
    */
   begin({ answers, since }: ProbeResults): ElectionResult {
     this.#probedAt = since;
@@ -187,9 +196,9 @@ export class Election {
   }
 
   /**
-   * Sends the configuration to a voter that cannot read its own copy. Without a configuration, that voter does not know
-   * which scribes could repair its log. It cannot wait for a leader to send one, because an election may need its vote.
-   * The notice gives the voter only the addresses. It votes again only when the damaged entry is repaired (R26, R29).
+   * Sends the configuration to a voter that cannot read its own copy. That voter needs the addresses in it, to find the
+   * scribes that could repair its log. It cannot wait for a leader to send them, because electing a leader may need its
+   * vote. The notice alone does not let it vote: it votes again only when the damaged entry is repaired (R26, R29).
    */
   #sendConfiguration(to: PeerKey, term: Term): void {
     const { configuration } = this.#state;
@@ -218,7 +227,8 @@ export class Election {
         says(({ leaderLive }) => leaderLive),
       );
     if (!leaderIsAlive) return GOING;
-    // Every vote quorum overlaps every commit quorum, so no leader was elected in a term above this quorum's terms.
+    // Any elected leader had a vote from a member of this commit quorum, because the two quorums overlap. So no leader
+    // was elected in a term above the highest that this quorum reports.
     const term = this.#settledTermOf(isCommitQuorum);
     this.#adoptFarTerm(term);
     return { kind: 'leader-lives', term };
@@ -247,8 +257,9 @@ export class Election {
 
   /**
    * Reads the entries that this worker lacks from the scribe with the most up-to-date log (R5), then asks for votes.
-   * The last entries of that log may be unreadable on every disk that has them. If a vote quorum of the other scribes
-   * lacks those entries, they were never committed, and the election continues without them.
+   *
+   * The last entries of that log may be unreadable on every scribe that has them. The election then ignores those
+   * scribes, provided that the others still form a vote quorum. Entries that a vote quorum lacks were never committed.
    */
   #fetchMissing(): ElectionResult {
     assert(this.#catchUp === null, 'an election runs one catch-up at a time');
@@ -264,8 +275,8 @@ export class Election {
       return GOING;
     }
     const { log, commit } = this.#state;
-    // A leader must be able to replicate every uncommitted entry, and a stub lacks its content. So drop the log from
-    // the first uncommitted stub on, and read those entries again from the scribes.
+    // A leader must be able to replicate every uncommitted entry, which it cannot do with a stub (a batch without its
+    // content). So drop the log from the first uncommitted stub on, and read those entries again from the scribes.
     const stub = log.between(commit, log.wholeAfter.index).find(isStub);
     if (stub !== undefined) {
       this.#state.truncateFrom(stub.firstIndex);
@@ -323,7 +334,7 @@ export class Election {
   #caughtUp(): ElectionResult {
     this.#catchUp = null;
     const isLate = this.#state.now - this.#probedAt >= this.#state.options.electionTimeoutMinMillis;
-    // Probe again if the configuration has changed: new scribes in it were not probed yet (R28).
+    // Probe again if the answers are too old, or if the configuration has changed and may have unprobed scribes (R28).
     if (isLate || this.#probedIn !== this.#state.configuration) this.#probe();
     else this.#askForVotes();
     return GOING;
@@ -343,6 +354,7 @@ export class Election {
     const terms = this.#reportedTerms;
     const plausible = [...terms, this.#state.term].filter((term) => term - settled <= MAX_TERM_JUMP);
     const { leader, options, random } = this.#state;
+    // Without a known leader, skip a random number of terms. The option `termSpread` explains why.
     const skipped = leader === null ? Math.floor(random() * options.termSpread) : 0;
     this.#term = Math.max(...plausible, settled) + 1 + skipped;
     if (this.#term > MAX_INTEGER) return; // the range of terms is used up, so the election just times out
@@ -360,7 +372,7 @@ export class Election {
     return this.#settledTermOf(isVoteQuorum);
   }
 
-  /** The lowest term T such that a quorum has reported terms of at most T. 0 if no quorum has answered. */
+  /** The settled term: the lowest T such that a quorum has reported terms of at most T. 0 if no quorum has answered. */
   #settledTermOf(isQuorum: typeof isVoteQuorum): Term {
     const { configuration } = this.#state.configuration;
     const termOf = (uuid: StorageUuid): Term => this.#probes.get(scribeKey(uuid))?.term ?? Number.POSITIVE_INFINITY;

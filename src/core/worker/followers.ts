@@ -3,6 +3,9 @@
  * are pipelined within a bounded window. A link may lose messages, so only a follower's answer counts as progress
  * (R15). A follower that needs entries which the leader no longer has in memory is told to read them from a scribe
  * (R16). This file only tracks what each follower has; leadership.ts decides what is committed.
+ *
+ * Appends also carry the number of a *ReadIndex round*, which is one check that this worker still leads. A scribe
+ * confirms the leader by repeating that number in its answer (read-index.ts).
  */
 
 import { assert } from '../assert.ts';
@@ -22,8 +25,8 @@ const APPEND_COST_BYTES = 4096;
  * - `probe` searches for the last entry that both logs share, one message at a time.
  * - `replicate` streams entries within a bounded window.
  * - `fetch` waits while the follower reads, from a scribe, entries that the leader no longer has in memory (R16).
- * - `relay` is for learners that exceed the limit `maxFedLearners`. With each heartbeat, the leader names a scribe from
- *   which the learner reads the committed entries. The leader sends entries itself only while little is written.
+ * - `relay` is for learners beyond the limit `maxFedLearners`. With each heartbeat, the leader names a scribe from
+ *   which the learner reads the committed entries. Only while the log grows slowly does the leader send them itself.
  *
  * Invariant: `match < next ≤ the leader's last index + 1`.
  */
@@ -35,7 +38,7 @@ class Progress {
   next: Index;
   /** Highest ReadIndex round that the follower has answered in this term (R19). */
   round = 0;
-  /** The newest round in which the scribe granted a lease: a promise to elect no other leader for a while (R22). */
+  /** The newest ReadIndex round in which the scribe granted a lease: a promise to elect no other leader (R22). */
   promisedRound = 0;
   /** When the follower last answered (R8). */
   answeredAt: number;
@@ -46,11 +49,17 @@ class Progress {
   waiting = false;
   /** The index up to which the follower was last told to read from a scribe. */
   fetchUpTo: Index = 0;
-  /** In `relay` mode: the cost in bytes of the appends since the last heartbeat. `quietLogBytes` is its limit. */
+  /**
+   * In `relay` mode: the cost of the appends since the last heartbeat, which is their bytes plus APPEND_COST_BYTES
+   * each. The leader sends no append that would take this cost above the option `quietLogBytes`.
+   */
   relayCostBytes = 0;
   /** How many times the follower was told to read from a scribe. The count selects a different scribe each time. */
   fetches = 0;
-  /** When the follower last made progress or was told to read from a scribe. After a timeout, it is told again. */
+  /**
+   * When the follower last made progress or was told to read from a scribe. In `fetch` mode, the order to read is
+   * repeated one election timeout after this time.
+   */
   movedAt: number;
   /** Appends that the follower has not answered, oldest first: last log index and size in bytes. */
   #inFlight: { lastIndex: Index; bytes: number }[] = [];
@@ -145,8 +154,9 @@ export class Followers {
   readonly #keys = new Map<StorageUuid, PeerKey>();
   #leaving: ScribeMember[] = [];
   /**
-   * New scribes that must still be told that they are members (R26; see `#awaitAdmission`). Each maps to the number of
-   * its admission request, which asks a quorum to confirm this leader first.
+   * New scribes that wait for their *admission*: the message that tells them that they are members (R26). The leader
+   * may send it only after a quorum has confirmed that it still leads (see `#awaitAdmission`). Each scribe maps to the
+   * number of its latest request for that confirmation.
    */
   readonly #unadmitted = new Map<PeerKey, number>();
   /** Admission requests that `takeAdmissions` has not returned yet. */
@@ -181,8 +191,8 @@ export class Followers {
       this.#progress.set(key, new Progress(log.tail.index + 1, now));
       this.#awaitAdmission(key);
     }
-    // If a member has a new address, admit the new scribes again, which sends them the configuration. They may need the
-    // address in order to copy the log, so they cannot wait to learn it from the log.
+    // If a member has a new address, repeat the admission of every non-voter, because that sends it the configuration.
+    // A non-voter may need the address in order to copy the log, so it cannot wait to learn the address from the log.
     if (hasMoved) for (const key of this.#members.keys()) this.#awaitAdmission(key);
     for (const key of this.#unadmitted.keys()) if (!this.#isNonVoter(key)) this.#unadmitted.delete(key);
     for (const [key, member] of this.#members) {
@@ -374,7 +384,8 @@ export class Followers {
   heard(key: PeerKey, reply: AppendReply): Progress | null {
     assert(reply.term === this.#state.term, 'only answers of the current term count');
     const progress = this.#progress.get(key);
-    // A reply must not name a ReadIndex round that has not begun. It would confirm reads that arrive later (N20).
+    // Ignore a reply that names a ReadIndex round that has not begun. When that round began, the reply would count as a
+    // confirmation, although it is older than the round's reads (N20).
     if (progress === undefined || reply.round > this.#reads.round) return null;
     const { log, now } = this.#state;
     progress.answeredAt = now;
@@ -435,8 +446,8 @@ export class Followers {
   }
 
   /**
-   * Returns the entry after which the leader can send this follower the log from memory. Earlier entries are no longer
-   * in memory, or may be there only as stubs, which a learner can use but a scribe cannot.
+   * Returns the entry after which the leader can send this follower the log from memory. For a learner, that is all of
+   * the log in memory. A scribe cannot use stubs, so for a scribe it is only the part after the last stub.
    */
   #baseFor(key: PeerKey): EntryId {
     const { log } = this.#state;
@@ -476,8 +487,9 @@ export class Followers {
   }
 
   /**
-   * Sends a new commit index to the learners immediately. Scribes normally get it with the next append. They too get it
-   * immediately if a bulk batch was committed, because a reader may be about to ask them for that batch's content.
+   * Sends a new commit index to the learners immediately. Scribes normally get the commit index with the next append.
+   * But if a bulk batch was committed, the scribes are told immediately too, because a reader may be about to ask them
+   * for that batch's content.
    */
   tellCommit(): void {
     for (const key of this.#state.scribes) {

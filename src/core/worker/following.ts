@@ -1,7 +1,8 @@
 /**
  * The learner's side of replication. A learner receives the log from the leader, or reads older entries from a scribe
- * that the leader names. The learner's log may end with entries of an earlier leader that were never committed. So when
- * a leader reports a commit index, the learner commits only entries that are known to match that leader's log (R17).
+ * that the leader names. The learner's log may end with entries of an earlier leader that were never committed. So the
+ * learner tracks the index up to which its log is known to match the current leader's log (`WorkerState.accepted`).
+ * When the leader reports a commit index, the learner commits no further than `accepted` (R17).
  */
 
 import { assert } from '../assert.ts';
@@ -17,7 +18,7 @@ export class Following {
   #term: Term = 0;
   /** Set while this worker reads entries from scribes on the leader's order. */
   #catchUp: CatchUp | null = null;
-  /** The term and key of the leader from which this worker has requested the log. Null if it must request it again. */
+  /** The leader that this worker has asked to send the log, as "term key". Null if the request must be sent (again). */
   #followed: string | null = null;
   /** True while this worker delays its reply to the leader, because the state machine is congested (backpressure). */
   #withheld = false;
@@ -66,7 +67,7 @@ export class Following {
     this.#state.send(key, { kind: 'follow', tail: log.tail });
   }
 
-  /** Stores the batches of an append, and replies. Returns false if the sender is not accepted as the leader. */
+  /** Stores the batches of an append, and replies. Returns false if the sender is not recognized as the leader. */
   append(from: PeerKey, message: Append): boolean {
     if (!this.#recognise(from, message.term, message.incarnation)) return false;
     const { log, commit, accepted } = this.#state;
@@ -76,7 +77,7 @@ export class Following {
       return true;
     }
     if (match.truncateFrom !== null) {
-      // Ignore a faulty message that would drop committed entries, entries of this same leader, or part of a batch.
+      // Ignore a faulty message that would drop part of a batch, or entries that are committed or match this leader's.
       if (match.truncateFrom <= Math.max(commit, accepted)) return true;
       if (!log.endsBatch(log.terms.idAt(match.truncateFrom - 1))) return true;
       this.#state.truncateFrom(match.truncateFrom);
@@ -91,12 +92,12 @@ export class Following {
 
   /**
    * Starts reading committed entries from the scribe that the leader names (R16). Returns false if the sender is not
-   * accepted as the leader.
+   * recognized as the leader.
    */
   fetch(from: PeerKey, message: Fetch): boolean {
     if (!this.#recognise(from, message.term, message.incarnation)) return false;
     const { log } = this.#state;
-    // Nothing needs fetching if the log has the entry `upTo`, or has dropped it. Entries are dropped only once applied.
+    // Nothing needs fetching if the log has the entry `upTo`, or has already applied and dropped it.
     if (message.upTo.index < log.base.index || log.terms.holds(message.upTo)) {
       this.#catchUp = null;
       this.#committed(message.upTo.index);
@@ -155,8 +156,8 @@ export class Following {
   }
 
   /**
-   * Accepts the sender as the leader of `term`. Returns false if the sender is not a worker with this incarnation, or
-   * if a newer leader is known.
+   * Recognizes the sender as the leader of `term`. Returns false if the sender is not a worker with this incarnation,
+   * or if a newer leader is known.
    */
   #recognise(from: PeerKey, term: Term, incarnation: string): boolean {
     assert(this.#state.role !== 'leader', 'a leader steps down before it follows another');

@@ -1,13 +1,13 @@
 /**
  * Decides when a leader hands leadership to a worker in the zone where the operator wants the leader to be. Each worker
- * has its own setting for that zone, and the settings may disagree. So leadership goes only to a worker that would not
- * hand it on, and workers never pass it back and forth.
+ * has its own setting for that zone (`leaderZone`), and the settings may disagree. Workers could then pass leadership
+ * back and forth. To prevent that, a leader chooses only a worker whose own setting lets it keep the leadership.
  */
 import type { Incarnation } from '../types.ts';
 
 /** How long a worker must have been fit to lead (see `Successor.isFit`) before it is asked to take over. */
 const FIT_MILLIS = 5000;
-/** The wait doubles with each transfer, up to this limit, because a worker may fail every time that it leads. */
+/** That wait doubles with each transfer, up to this limit, because a worker may fail every time that it leads. */
 const MAX_FIT_MILLIS = 10 * 60_000;
 /** After this long without a transfer, the wait returns to `FIT_MILLIS`. */
 const FORGET_MILLIS = 3 * MAX_FIT_MILLIS;
@@ -48,8 +48,8 @@ export class LeaderZone {
     if (now - this.#transferredAt > FORGET_MILLIS) this.#waitMillis = FIT_MILLIS;
     const [chosen] = [...this.#fitSince].find(([, since]) => now - since >= this.#waitMillis) ?? [];
     if (chosen === undefined) return null;
-    // If this transfer fails, another worker should be chosen next. So restart the chosen worker's wait from zero, and
-    // credit the others with `FIT_MILLIS`.
+    // If this transfer fails, another worker should be chosen next. So give the others a head start: they count as fit
+    // for `FIT_MILLIS` already, while the chosen worker's wait restarts from zero.
     for (const other of this.#fitSince.keys()) this.#fitSince.set(other, now - FIT_MILLIS);
     this.#fitSince.delete(chosen);
     this.#waitMillis = Math.min(2 * this.#waitMillis, MAX_FIT_MILLIS);

@@ -41,8 +41,10 @@ export class Leadership {
   readonly #firstOfTerm: Index;
 
   /**
-   * Starts the term by appending its no-op. `caughtUp` are the scribes whose logs end where this worker's log ends.
-   * `resumed` is null unless this worker had lost its quorum and now continues to lead in the same term (R8).
+   * Starts the term by appending its no-op.
+   * @param caughtUp The scribes whose logs end where this worker's log ends.
+   * @param resumed What `suspend` returned, if this worker had lost its quorum and now leads again in the same term
+   * (R8). Null after an election.
    */
   constructor(state: WorkerState, caughtUp: ReadonlySet<PeerKey>, resumed: Resumption | null) {
     assert(state.term >= state.log.tail.term, "a leader's term is at least that of its last entry");
@@ -69,7 +71,7 @@ export class Leadership {
     return this.#followers.leaving;
   }
 
-  /** The last entry that all followers hold. */
+  /** The index up to which all followers are known to have the log. */
   get shared(): Index {
     return this.#followers.lowestMatch;
   }
@@ -95,7 +97,7 @@ export class Leadership {
     return this.#followers.isFenced(storageUuid);
   }
 
-  /** True if this scribe has acknowledged an entry of this term, and so the whole log before that entry. */
+  /** True if this scribe has acknowledged an entry of this term, which implies that it has all earlier entries too. */
   counts(storageUuid: StorageUuid): boolean {
     return this.#followers.matchOf(storageUuid) >= this.#firstOfTerm;
   }
@@ -192,7 +194,10 @@ export class Leadership {
     this.resign();
   }
 
-  /** Handles the reply to a probe. Fences the scribe if its disk has lost entries that it had acknowledged (R26). */
+  /**
+   * Handles the reply to a probe. The leader probes a scribe after each reconnect, to find out whether its disk has
+   * lost entries that it had acknowledged (disk-watch.ts). If so, the scribe is fenced (R26).
+   */
   probed(from: PeerKey, reply: ProbeReply): void {
     if (reply.storage === 'not-member') this.#followers.tellUnsure(from);
     const peer = this.#state.peers.get(from);
@@ -218,7 +223,7 @@ export class Leadership {
     return true;
   }
 
-  /** True if lost data on the scribes has left this leader without a committed entry. It refuses all requests (R31). */
+  /** True if this leader's log is missing a committed entry. A halted leader refuses all requests (R31). */
   get #isHalted(): boolean {
     return this.#state.missingEntry !== null;
   }
@@ -240,9 +245,12 @@ export class Leadership {
   }
 
   /**
-   * Returns the state that this worker needs to lead again in the same term, without an election. Returns null if
-   * resuming would be unsafe: the term's no-op is not committed, another worker may be taking over, the leader is
-   * halted (R31), or a scribe is fenced. A resumed leader forgets its fences, and would count that scribe again (R26).
+   * Returns the state that this worker needs to lead again in the same term, without an election. Returns null in the
+   * cases in which resuming would be unsafe:
+   * - The term's no-op is not committed.
+   * - Another worker may be taking over.
+   * - The leader is halted (R31).
+   * - A scribe is fenced. A resumed leader would not remember that, and would count the scribe again (R26).
    */
   suspend(): Resumption | null {
     const { commit } = this.#state;
@@ -327,7 +335,10 @@ export class Leadership {
     this.#followers.askScribes();
   }
 
-  /** Serves the reads and admissions of the current ReadIndex round, once a commit quorum has answered it. */
+  /**
+   * Serves the waiting reads and admissions once a commit quorum has confirmed that this worker still leads. Each such
+   * check is a numbered round (read-index.ts).
+   */
   #confirmReads(): void {
     if (!this.#reads.isAsking) return;
     const { configuration } = this.#state.configuration;

@@ -7,7 +7,7 @@ import { assert } from '../assert.ts';
 import type { WorkerOptions } from '../effects.ts';
 
 export class Lease {
-  /** Duration of the lease on the leader's clock. Shorter than on the scribes' clocks, because those may run faster. */
+  /** Duration of the lease on the leader's clock. Less than `leaseMillis`, because a scribe's clock may run faster. */
   readonly #spanMillis: number;
   /** Recent heartbeats, oldest first. By answering one, a scribe promises to elect no other leader for some time. */
   #rounds: { readonly round: number; readonly sentAt: number }[] = [];

@@ -2,7 +2,8 @@
  * A worker's log in memory. It keeps every uncommitted entry, so that this worker can become leader without reading
  * from scribes. It also keeps a bounded window of applied batches for followers that are slightly behind (R16).
  *
- * Invariant: `base.index ≤ applied ≤ tail.index`, and the batches cover exactly the entries after `base`.
+ * `base` is the entry just before the first batch in memory. The invariant is `base.index ≤ applied ≤ tail.index`, and
+ * the batches cover exactly the entries after `base`.
  */
 import { assert } from '../assert.ts';
 import { TermMap } from '../term-map.ts';
@@ -11,9 +12,9 @@ import { type Batch, type EntryId, type Index, isStub, lastIndex } from '../type
 /** Dropped batches leave empty slots at the front of the array. The slots are removed once there are this many. */
 const COMPACT_AFTER = 1024;
 /**
- * A leader keeps up to this many bytes of batches that all its followers already have, in case a learner reconnects and
- * needs them. The amount is small so that buffers are soon reused or freed. Buffers that outlive V8's young generation
- * cause full garbage collections.
+ * Batches that all followers already have are called shared. A leader keeps up to this many bytes of them, in case a
+ * learner reconnects and needs them. The amount is small so that their buffers are soon reused or freed: buffers that
+ * outlive V8's young generation cause full garbage collections.
  */
 const SHARED_BYTES = 64 * 1024;
 
@@ -22,7 +23,10 @@ export class VolatileLog {
   /** The batches in log order, from the position `#head` on. Earlier slots are empty. */
   #batches: (Batch | undefined)[] = [];
   #head = 0;
-  /** Index of the last stub in the log. If it is not after `base`, the log has no stub. */
+  /**
+   * Index of the last stub, which is a bulk batch without its content. If the index is not after `base`, the log has no
+   * stub.
+   */
   #lastStub: Index = 0;
   /** Total size of all batches. */
   #bytes = 0;
@@ -87,9 +91,10 @@ export class VolatileLog {
   }
 
   /**
-   * Notes that the state machine has applied the entries up to `index`, and frees memory. The oldest applied batches
-   * are dropped while the log is larger than `windowBytes`. All followers have the entries up to `shared`, so those
-   * batches are dropped sooner: while the log is larger than SHARED_BYTES.
+   * Notes that the state machine has applied the entries up to `index`, and drops the oldest applied batches.
+   * @param shared - The index up to which all followers have the entries. Batches up to there are dropped as long as
+   *   the log is larger than SHARED_BYTES.
+   * @param windowBytes - Any applied batch is dropped as long as the log is larger than this.
    */
   applied(index: Index, shared: Index, windowBytes: number): void {
     for (let position = this.#positionAfter(this.#applied); position < this.#batches.length; position++) {
@@ -122,7 +127,10 @@ export class VolatileLog {
     return id.index === this.tail.index || this.#batches[this.#positionAfter(id.index)]?.firstIndex === id.index + 1;
   }
 
-  /** Returns the end of the last batch that this log may share with another log that contains the entry `id` (R18). */
+  /**
+   * Returns the last entry that this log may share with another log that contains the entry `id` (R18). If that entry
+   * is in the middle of a batch, returns the end of the previous batch instead.
+   */
   hintFor(id: EntryId): EntryId {
     const hint = this.terms.hintFor(id);
     const holder = this.#batches[this.#positionAfter(hint.index) - 1] as Batch;

@@ -15,8 +15,8 @@ export interface ReadRequest {
 }
 
 /**
- * A new scribe that waits for the leader to confirm its membership (R26). `number` identifies the current link to that
- * scribe.
+ * A leader's request to tell a new scribe that it is a member (R26). If the scribe reconnects, the leader makes a new
+ * request with a new `number`, and ignores the old request.
  */
 export interface Admission {
   readonly kind: 'admission';

@@ -19,7 +19,10 @@ export class Reconfiguration {
   #waiting: number[] = [];
   /** Requests whose change needs only one entry, such as a new address. They are answered when it is committed. */
   #waitingForCommit: number[] = [];
-  /** Commit index at the last timer event. A new scribe that has this entry is up to date and may vote. */
+  /**
+   * The commit index at the last `tick`. A joining scribe gets its vote only when its log has reached this index, which
+   * shows that it keeps up with the leader.
+   */
   #keepsUpAt = Number.POSITIVE_INFINITY;
 
   constructor(state: WorkerState, firstOfTerm: Index) {
@@ -43,6 +46,7 @@ export class Reconfiguration {
     }
     if (isSingleEntry) this.#waitingForCommit.push(request);
     else {
+      // If earlier requests still wait, this request cancels their change, by removing the scribe that is joining.
       if (plan.kind === 'append') this.#answer('refused', 'the change was cancelled');
       this.#waiting.push(request);
     }

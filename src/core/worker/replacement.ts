@@ -12,8 +12,8 @@ import type { Configuration, ScribeMember, StorageUuid, Term } from '../types.ts
 import { whyWorse, type ZoneOf } from '../zones.ts';
 
 /**
- * Before a replacement, the other scribes and the spare must have been healthy for min(afterMillis, MAX_CALM_MILLIS).
- * `afterMillis` is the argument of `Replacement`.
+ * A dead scribe is replaced only after the other scribes and the spare have been healthy for a while, the "calm time".
+ * The calm time equals the time for which a scribe must be dead (`afterMillis`), but is at most this long.
  */
 const MAX_CALM_MILLIS = 60_000;
 /** A longer gap between two observations means that the leader itself was paused. All waiting times then restart. */
@@ -90,7 +90,7 @@ export class Replacement {
     const { configuration } = seen;
     const dead = configuration.scribes.filter(({ storageUuid }) => !seen.alive.has(storageUuid));
     // No scribe counts as healthy during a membership change. So after each change, the scribes must be healthy for the
-    // full waiting time again before the next replacement.
+    // whole calm time again before the next replacement.
     const healthy = isStable(configuration) ? configuration.scribes : [];
     const joining = joiningSpares(configuration, seen.spareAddresses);
     const stalled = joining.filter((it) => !seen.spares.some(({ storageUuid }) => storageUuid === it.storageUuid));

@@ -6,7 +6,8 @@
  * - No other worker can be elected in the old term (R1), and each commit still needs a commit quorum (R11).
  * - Every commit quorum overlaps every vote quorum. If a newer leader was elected, one of the answering scribes has
  *   voted for it, and reports the later term.
- * - If all scribes were replaced in the meantime, the new scribes report log entries of a later term (R28).
+ * - A newer leader may have replaced all scribes in the meantime. The new scribes then report log entries of that
+ *   leader, which have a later term (R28).
  */
 
 import { assert } from '../assert.ts';
@@ -18,7 +19,10 @@ import type { WorkerState } from './state.ts';
 
 export class Resumption {
   readonly term: Term;
-  /** The last ReadIndex round before the quorum was lost. Late answers to that round must not confirm newer reads. */
+  /**
+   * The number of the last ReadIndex round (read-index.ts) before the quorum was lost. The resumed leader continues
+   * counting from here, so that a late answer to an old round cannot confirm a newer read.
+   */
   readonly round: number;
   /** The learners to send the log to when this worker leads again. */
   readonly learners: Set<PeerKey>;

@@ -1,7 +1,13 @@
 /**
  * The state that a worker keeps in every role: its log, term, commit index and configuration. The objects that
- * implement the roles (learner, candidate, leader) share this state, and add the effects of the current step to it.
- * Code that only one role needs does not belong in this file.
+ * implement the roles (learner, candidate, leader) share this state. Code that only one role needs does not belong in
+ * this file.
+ *
+ * A "step" is the handling of one event by the core. This state also collects the effects of the current step, such as
+ * messages to send, until `takeEffects` returns them.
+ *
+ * One entry is "newer" than another if it has a higher term, or the same term and a higher index. Configurations are
+ * compared by their entries, and logs by their last entries.
  *
  * Invariant: `log.base.index ≤ applied ≤ commit ≤ log.tail.index`. Of these, only the tail can decrease.
  */
@@ -60,13 +66,16 @@ export class WorkerState {
   term: Term = 0;
   /** The most recent leader known to this worker, which may be this worker itself. That leader may since have died. */
   leader: KnownLeader | null = null;
-  /** Up to this index, the log is known to equal the newest leader's. Catching up never truncates those entries. */
+  /**
+   * Up to this index, the log is known to equal the log of the leader that this worker follows. Catching up, which
+   * means reading missing entries from a scribe, never truncates the entries up to this index.
+   */
   accepted: Index = 0;
-  /** Index of the last committed bulk batch, or 0. */
+  /** Index of the last committed bulk batch, or 0. A leader tells the scribes of such a commit without delay. */
   committedBulk: Index = 0;
   /** The time of the current step. */
   now: number;
-  /** Becomes `WorkerEffects.changed` at the end of the step. */
+  /** True if this step has changed the role, term, leader or the like. Reported as `WorkerEffects.changed`. */
   changed = false;
   /** Bytes to request per catch-up read. Halved when a scribe times out, so that catching up works over slow links. */
   readBytes: number;
@@ -78,7 +87,7 @@ export class WorkerState {
   #applied: Index;
   /** The newest configuration known from outside this log: from the start options or from other servers (R28). */
   #heardConfiguration: LoggedConfiguration;
-  /** The newest log that a scribe or leader has reported: its last known entry and its newest configuration. */
+  /** The newest of the logs that scribes or leaders have reported: its last known entry and its last configuration. */
   #newestLog: { readonly tail: EntryId; readonly configuration: LoggedConfiguration };
   /**
    * The log's newest committed configuration, followed by all later configurations in the log. The later ones are not
@@ -121,7 +130,7 @@ export class WorkerState {
     this.#updateConfiguration();
   }
 
-  /** The index of the next entry that this log needs, if no scribe can read that entry. Otherwise null (R31). */
+  /** The index of an entry that this log still needs and that no scribe can read, or null if there is none (R31). */
   get halted(): Index | null {
     return this.#unreadable !== null && this.log.tail.index < this.#unreadable ? this.#unreadable : null;
   }
@@ -272,7 +281,10 @@ export class WorkerState {
     }
   }
 
-  /** Commits the entries up to a scribe's commit `hint`. That scribe's log must contain this whole log (R17). */
+  /**
+   * Commits the entries up to a scribe's commit `hint`, or the whole log if the hint lies beyond its end. The caller
+   * must know that the scribe's log contains every entry of this worker's log (R17).
+   */
   advanceCommitWith(hint: EntryId): void {
     const { tail, terms } = this.log;
     if (hint.index <= tail.index && !terms.holds(hint)) return;
@@ -300,8 +312,8 @@ export class WorkerState {
   }
 
   /**
-   * Called when no scribe can supply the next entries, and one scribe has dropped its log up to `start`. Reports that
-   * the worker needs a snapshot, unless the worker already has that entry.
+   * Called when no scribe can supply the next entries, and one scribe has dropped its log up to the entry `start`.
+   * Reports that the worker needs a snapshot, unless the worker has or has committed the entry `start`.
    */
   outdated(start: EntryId): void {
     if (start.index > this.#commit && !this.log.terms.holds(start)) this.#outdatedBy = start.index;
@@ -350,7 +362,10 @@ export class WorkerState {
     return effects;
   }
 
-  /** True if this log proves that the entry `id` was never committed: it has a newer tail, but not that entry. */
+  /**
+   * True if this log shows that the entry `id` was never committed: the log has a different entry at that index, and
+   * its last entry is newer than `id`.
+   */
   #refutes(id: EntryId): boolean {
     const { tail, terms } = this.log;
     return id.index <= tail.index && compareIds(tail, id) >= 0 && terms.termAt(id.index) !== id.term;
@@ -359,8 +374,9 @@ export class WorkerState {
   /** Chooses the active configuration again, after the log or the reports of other servers have changed. */
   #updateConfiguration(): void {
     const logged = this.#loggedConfigurations.at(-1);
-    // If the newest reported log is at least as new as `#heardConfiguration`, use that log's configuration. Either
-    // that log contains `#heardConfiguration`, or `#heardConfiguration` was never committed.
+    // First choose between the two configurations that other servers have reported. If `#newestLog` ends at or after
+    // the entry of `#heardConfiguration`, that log's configuration wins. Either the log contains that entry, and so has
+    // the same or a later configuration, or the entry was never committed.
     const isPast = compareIds(this.#heardConfiguration.id, this.#newestLog.tail) <= 0;
     const heard = isPast ? this.#newestLog.configuration : this.#heardConfiguration;
     const isHeard = logged === undefined || (compareIds(heard.id, logged.id) > 0 && !this.#refutes(heard.id));

@@ -37,7 +37,10 @@ export class Transfer {
     return this.#pendingTransfer !== null;
   }
 
-  /** True once a worker was told to start an election. That worker may win at any time, so no lease is valid (R22). */
+  /**
+   * True once this leader has told a worker to start an election, even if that transfer has since failed. That worker
+   * may still win at any time, so this leader must not rely on its lease any more (R22).
+   */
   get wasOffered(): boolean {
     return this.#wasOffered;
   }
@@ -59,7 +62,8 @@ export class Transfer {
     }
     const { now, options } = this.#state;
     this.#pendingTransfer = { request, to: key, deadline: now + options.electionTimeoutMinMillis, told: false };
-    // A learner that reads from the scribes gets only committed entries. The next leader needs the whole log.
+    // The learner may be reading the log from the scribes, which give it only committed entries. The next leader needs
+    // the whole log, so send it the log directly from now on.
     this.#followers.feed(key);
     this.advance();
   }

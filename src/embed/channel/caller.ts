@@ -1,8 +1,8 @@
 /**
  * Sends the application's calls to the node's thread, and resolves their promises when the answers arrive. This code
- * runs in the application's thread; the other end is ../callee.ts. The node's thread numbers the calls within the
- * client session, retries them after a failover, and enforces their deadlines. A busy application thread therefore
- * cannot delay any of these tasks (decision 0114).
+ * runs in the application's thread; the other end is ../callee.ts. Everything else about a call happens in the node's
+ * thread: it gets its sequence number in the client session there, is retried after a failover, and has its deadline
+ * enforced. A busy application thread therefore cannot delay any of these tasks (decision 0114).
  */
 import type { MessagePort, TransferListItem } from 'node:worker_threads';
 import { BufferPool } from '../../base/buffer-pool.ts';
@@ -19,14 +19,14 @@ import { EVEN_IF_FULL, type Frame, FrameWriter, type Item, MAY_ABORT, READS, rea
 import type { Answer, ToThread } from './messages.ts';
 import { SharedReads } from './shared-reads.ts';
 
-/** Commands or queries of one tick are combined into calls of up to this size. */
+/** The commands of one tick are combined into one call, up to this size in bytes. So are the queries of one tick. */
 const MAX_CALL_BYTES = 128 * 1024;
 /**
  * A `Queue` stops sending once its unanswered calls take this many bytes in the node's thread. Further calls wait in
  * the queue, at most until their deadline.
  */
 const MAX_SENT_BYTES = 32 * 1024 * 1024;
-/** The node's thread returns buffers for reuse. At most this many bytes of such buffers are kept. */
+/** The node's thread hands buffers back to this thread for reuse. This thread keeps at most this many bytes of them. */
 const MAX_SPARE_BYTES = 8 * 1024 * 1024;
 /** The estimated memory that a call takes in the node's thread, in addition to its payload. */
 const CALL_BYTES = 512;
@@ -48,9 +48,9 @@ export interface OutgoingRequest {
 }
 
 /**
- * Flow control for one kind of call. Writes, queries and other requests have separate queues, because a shared queue
- * could fill up with calls that are waiting. Queries that wait for a write could then block that very write, and writes
- * that wait for a quorum could block health probes.
+ * Flow control for one kind of call. Writes, queries and other requests have separate queues, because some calls stay
+ * unanswered for a long time and can fill their queue. With a single queue, queries that wait for a write could block
+ * that very write, and writes that wait for a quorum could block health probes.
  */
 class Queue {
   readonly unsent = new Set<Outgoing>();

@@ -1,7 +1,8 @@
 /**
  * Forwards the log messages and the printed text of the node's thread, and of the threads that it starts, to the
- * application's thread, which writes them. The sender never waits, and drops output if too much is pending. With Node's
- * own streams, a state machine that prints would be blocked while the application is busy.
+ * application's thread, which writes them. The sender never waits, and drops output if too much is pending. Node's own
+ * forwarding of stdout and stderr is not used, because it would block a state machine that prints while the application
+ * is busy.
  */
 import { inspect } from 'node:util';
 import type { MessagePort } from 'node:worker_threads';

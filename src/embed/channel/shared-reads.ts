@@ -6,7 +6,10 @@
 import { EncodedCommands } from '../../node/client/encoded-commands.ts';
 import { ENTRY_HEADER_BYTES } from '../../wire/batch/entries.ts';
 
-/** An answer, or a rejected promise. `resolve(rejectedPromise)` rejects the query, so `reject` need not be stored. */
+/**
+ * An answer, or a rejected promise. Passing a rejected promise to a query's `resolve` rejects the query, so only
+ * `resolve` has to be stored for each query, and not `reject`.
+ */
 type Outcome = Uint8Array | Promise<never>;
 
 export class SharedReads {

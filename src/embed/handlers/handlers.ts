@@ -94,8 +94,8 @@ export class Handlers {
       const isProbe = PROBES.includes(path);
       if (!isProbe && !(await isAllowed())) return send(incoming, FORBIDDEN);
       const page = await this.#page(incoming.head.method, path);
-      // The page of a failed health probe gives a reason that names the node's peers, so only requests that `allow`
-      // accepts may see it. A probe usually has no credentials, which may make `allow` throw. That counts as a refusal.
+      // A failed health probe gives a reason that names the node's peers. Show that reason only if `allow` accepts the
+      // request. A probe usually has no credentials, which may make `allow` throw. That counts as a refusal.
       const isHidden = isProbe && page.code >= 500 && !(await isAllowed().catch(() => false));
       send(incoming, isHidden ? plain(page.code, 'not ready') : page);
     });

@@ -43,8 +43,8 @@ export function fromNode(converted: Request, resolve: Resolve, connection: NodeC
   const raw = connection.request;
   const responder = new FetchResponder(converted, resolve, connection);
   return {
-    // The path comes from the raw request, because the application's middleware has checked it in that form. In the URL
-    // of `converted`, `..` is already resolved.
+    // The path comes from the raw request, because that is the path that the application's middleware has checked. The
+    // URL of `converted` may have another path, because `..` is already resolved in it.
     head: headOf(raw),
     // Use `headers` and not `rawHeaders`, because a middleware may have removed a header that clients must not set.
     request: {
@@ -97,8 +97,9 @@ class FetchResponder implements Responder {
   }
 
   /**
-   * Aborts the response after one microtask. When a client disconnects, the HTTP server cancels the response's body in
-   * the same turn. The delay lets that happen first, because the server logs an error if the body fails earlier.
+   * Aborts the response after one microtask. When a client disconnects, the HTTP server aborts the request's signal,
+   * and cancels the response's body in the same turn. The delay lets the server cancel the body before `destroy` makes
+   * it fail. In the other order, the server would log an error.
    */
   readonly #onAbort = (): void => queueMicrotask(() => this.destroy());
 
@@ -109,7 +110,7 @@ class FetchResponder implements Responder {
   async #receive(events: RequestEvents): Promise<void> {
     if (this.#connection !== null)
       for await (const chunk of this.#connection.bodyOf(this.#request)) events.received(chunk);
-    // The body is never cancelled, because that would close the connection before a refusal can be sent.
+    // Leaving this loop must not cancel the body, which would close the connection before a refusal can be sent.
     else if (events.isAdmitted)
       for await (const chunk of this.#request.body?.values({ preventCancel: true }) ?? []) {
         if (this.#isClosed) return;

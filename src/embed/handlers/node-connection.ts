@@ -1,10 +1,12 @@
 /**
  * Gives the HTTP handlers access to the socket of a request that came through `node:http`.
  *
- * The handlers are written for `Request` and `Response` of the Fetch API, which hide the connection. But the limits on
- * slow clients need the connection: a response counts against the limits until it is sent, and a client that stalls
- * must be disconnected. `Request` also hides whether a middleware has already read the body or sent an answer. If a
- * server calls a handler's `fetch` function directly, there is no `NodeConnection`, and these checks do not apply.
+ * The handlers are written for `Request` and `Response` of the Fetch API, which hide two things that the handlers need:
+ * - The connection. The limits on slow clients count a response until it is sent, and disconnect a client that stalls.
+ * - Whether a middleware has already read the body or sent an answer.
+ *
+ * If a server calls a handler's `fetch` function directly, there is no `NodeConnection`, and the checks that need one
+ * are skipped.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
@@ -64,8 +66,9 @@ export class NodeConnection {
   }
 
   /**
-   * Calls `events.closed` when the response has been sent or the connection is lost. Returns false if the request was
-   * already answered or the connection is already lost. Closes a connection that has too many pipelined requests.
+   * Calls `events.closed` when the response has been sent or the connection is lost. If the request was already
+   * answered or the connection is already lost, calls it at once and returns false. A connection with too many
+   * pipelined requests is closed here, and so counts as lost.
    */
   watch(events: RequestEvents): boolean {
     const requests = requestsOn(this.#socket);

@@ -35,8 +35,8 @@ export interface HandlerOptions {
 /** Options of `admin`. */
 export interface AdminHandlerOptions extends HandlerOptions {
   /**
-   * Returns true if the request may see the dashboard, `/status`, `/metrics`, and why the node is not ready. These show
-   * addresses, the names of logs, and errors that may quote data.
+   * Returns true if the request may see the dashboard, `/status`, `/metrics`, and the reason why the node is not ready.
+   * These pages show addresses, the names of logs, and errors that may quote data.
    * @defaultValue no request is allowed, so only `/livez` and `/readyz` answer
    */
   readonly allow?: (request: HttpRequest) => boolean | Promise<boolean>;

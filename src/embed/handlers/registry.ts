@@ -37,8 +37,9 @@ export class Registration {
   }
 
   /**
-   * Fetches the metrics of all nodes, and registers any new names. During a scrape, the registry has already listed its
-   * metrics by the time that this runs. A name that is registered then appears only in the following scrape.
+   * Fetches the metrics of all nodes, and registers a collector for each name that is new. A scrape also calls this
+   * method, but only after the registry has listed its collectors. So a name that is first found during one scrape
+   * appears only in the next scrape.
    */
   async #collect(): Promise<readonly Metric[]> {
     const metrics = merged(...(await Promise.all(Array.from(this.#sources, (source) => source()))));

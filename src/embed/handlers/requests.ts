@@ -29,7 +29,8 @@ type PageInput = {
   readonly streams: StreamsReport | null;
 };
 
-// These can be module variables, because a thread runs only one node.
+// The sources of the admin pages' data. `answers` is created on first use, and `ports` gives it the latest
+// `StreamsReport`. Both can be module variables, because a thread runs only one node.
 const ports = {};
 let answers: Promise<Answers> | null = null;
 

@@ -45,7 +45,10 @@ export interface StreamsHost extends Pick<Alarms, 'raise'> {
   hasLogs(signal: AbortSignal): Promise<boolean>;
 }
 
-/** Serves the streams of one node. All its stream handlers use one instance, to share limits and waiting reads. */
+/**
+ * Serves the streams of one node. All handlers that `node.streams()` returns use the same instance, so that they share
+ * the limits and the waiting reads.
+ */
 export class MountedStreams {
   readonly #host: StreamsHost;
   readonly #handler: StreamsHandler;
@@ -124,8 +127,9 @@ export class MountedStreams {
 }
 
 /**
- * Strips the mount prefix from the header that names the source stream of a fork. The client sends the whole path, but
- * the handler may not know the prefix, because a server or a proxy can hide it.
+ * Strips the mount prefix from the header that names the source stream of a fork. The client sends the whole path, such
+ * as `/app/v1/stream/a`. A server or a proxy can hide the prefix `/app` from the handler, so this function does not
+ * rely on knowing the prefix: it drops whatever comes before `/v1/stream/`.
  */
 function withOwnSource(headers: RequestHead['headers']): RequestHead['headers'] {
   const source = headers.get(FORKED_FROM);

@@ -12,14 +12,18 @@ import type { Link } from './transport/transport.ts';
 const CLIENTS_SHARE = 7 / 8;
 /** The fraction of the incoming links that is reserved for operators once the clients' share is used up. */
 const OPERATORS_SHARE = 1 / 16;
-/** The fraction of the clients' links that one certificate may use. It is large: processes may share a certificate. */
+/**
+ * The fraction of the clients' links that the holders of one certificate may use together. It is large, because many
+ * processes may share a certificate.
+ */
 const HOLDER_SHARE = 3 / 4;
 /** Maximum number of unsent bytes on the links of all clients together. */
 const MAX_OUTBOXES_BYTES = 512 * 1024 * 1024;
 
 /**
- * Servers and operators' tools also connect as clients, for example to fetch a status or to forward commands. To use
- * the reserved links, they begin the random key in their handshake with one of these prefixes.
+ * Servers and operators' tools also connect as clients, for example to fetch a status or to forward commands. Every
+ * caller sends a random key in its handshake. To claim a reserved link, a caller begins its key with one of these
+ * prefixes.
  */
 const SERVER_PREFIX = 'f'.repeat(12);
 const OPERATOR_PREFIX = 'e'.repeat(12);
@@ -54,8 +58,9 @@ export class ClientLimits {
   }
 
   /**
-   * Registers a client's link, or throws OVERLOADED if there is no room for it. `openLinks` is the number of incoming
-   * links that have finished their handshake, including this one.
+   * Registers a client's link, or throws OVERLOADED if there is no room for it.
+   * @param key - The key from the client's handshake (see `callerKey`).
+   * @param openLinks - The number of incoming links that have finished their handshake, including this one.
    */
   enter(link: ClientLink, key: string, openLinks: number): void {
     const whyFull = isServerCalling(link, key) ? null : this.#whyFull(link, openLinks);

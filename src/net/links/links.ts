@@ -6,6 +6,8 @@
  * messages through it, and is called back when links come and go and when messages arrive. `Links` keeps at most one
  * link to each peer, and closes a link on malformed input. `send` may lose messages; the protocol allows that (R15).
  *
+ * A log reader is a client that reads the log from a scribe. It poses as a worker, so it is handled as a peer here.
+ *
  * The rest of src/net:
  * - links/ has the parts of this class: redialling (dialer.ts), the handshake (handshaking.ts), decoding and keep-alive
  *   (peer-link.ts), authorization (permission.ts) and quotas (client-limits.ts).
@@ -51,7 +53,10 @@ import type { Link, LinkHandlers, Listener, Transport } from './transport/transp
 /** Maximum number of unsent bytes on one link: eight frames of maximum size. A link with more is closed. */
 const MAX_OUTBOX_BYTES = 8 * MAX_FRAME_BYTES;
 const MAX_ACCEPTED_LINKS = 1024;
-/** The limit on connections exceeds the limit on links by this fraction, to leave room for unfinished handshakes. */
+/**
+ * A connection counts as a link only after its handshake. To leave room for handshakes, the port allows this fraction
+ * more connections than links.
+ */
 const UNAUTHENTICATED_SHARE = 1 / 8;
 /** Our own WebSocket close code, for a link that is closed because another link reaches the same peer. */
 const CLOSE_REPLACED = 4000;
@@ -62,7 +67,7 @@ export interface LinksHandlers {
   /** Called when a handshake with a peer succeeds. If an older link is replaced, `linkDown` is not called first. */
   linkUp(key: PeerKey, peer: Peer): void;
   linkDown(key: PeerKey): void;
-  /** Called for each message from a peer. Without `copyFrames`, its log batches are valid only during the call. */
+  /** Called for each message from a peer. Unless `copyFrames` is set, its batches are valid only during the call. */
   message(key: PeerKey, message: Message): void;
   /** Called repeatedly while a large message from a peer is arriving, so that requests to this peer do not time out. */
   moving?(key: PeerKey): void;
@@ -187,8 +192,8 @@ export class Links {
     this.#options = options;
     this.#alarms = options.alarms ?? new Alarms(options.log, options.clock);
     this.#identity = options.identity;
-    // Work out how many connections the file descriptors allow. A native link needs two descriptors, and two servers
-    // that share a port split its budget.
+    // Work out how many connections the process's file descriptors allow. A native link needs two descriptors. If a
+    // scribe and a worker share a port, each gets half of the port's descriptors.
     const descriptorsEach = options.transport.acceptsNative === true ? 2 : 1;
     const servers = options.transport.sharesPort === true ? 2 : 1;
     const wanted = descriptorsEach * MAX_ACCEPTED_LINKS * (1 + UNAUTHENTICATED_SHARE);
@@ -268,7 +273,7 @@ export class Links {
 
   /**
    * Sends these messages in order. Like `send`, it may lose messages. If consecutive elements of `sends` carry the same
-   * `append` message, a single call of the addon sends it on all their native links.
+   * `append` message to different peers, one call of the addon sends it to all of those peers that have a native link.
    */
   sendAll(sends: readonly Send[]): void {
     for (let at = 0; at < sends.length; ) {
@@ -309,6 +314,7 @@ export class Links {
    * most 2 ms. Pass a `quorum` of 0 to hold back nothing.
    */
   awaitQuorum(quorum: number, commit: Index): void {
+    // Replies on links that are not native bypass the addon, so it must not wait for those scribes.
     this.#options.transport.nativeLinks?.awaitQuorum(Math.max(0, quorum - this.#plainReplicationLinks), commit);
   }
 
@@ -347,7 +353,10 @@ export class Links {
     );
   }
 
-  /** A BAD_CERTIFICATE error if certificates are why more than half of the unconnected addresses fail; else null. */
+  /**
+   * A BAD_CERTIFICATE error if a rejected certificate is the reason for more than half of the dialled addresses that
+   * this server cannot reach. Otherwise null.
+   */
   get refusal(): ScriptoriumError | null {
     const failing = [...this.#wanted.values()].filter(({ state }) => state !== 'up' && state !== 'covered');
     const refused = failing.filter(({ lastFailure }) => isRefusedCertificate(lastFailure));
@@ -512,9 +521,10 @@ export class Links {
   }
 
   /**
-   * Raises an alarm if this server's cluster has a single scribe, and a server of another cluster has dialled it.
-   * `callers` is the id of that cluster, or is null. This happens when a member loses both its disk and its list of
-   * peers, and bootstraps a new cluster by mistake while its old cluster still dials it.
+   * Raises an alarm if this server seems to have formed a second cluster by mistake. That can happen when a member
+   * loses both its disk and its list of peers. It then bootstraps a cluster with a single scribe, while the servers of
+   * its old cluster still dial it.
+   * @param callers The cluster id of a refused caller, if that caller belongs to another cluster; otherwise null.
    */
   #reportIfMissed(callers: string | null): void {
     if (callers === null || this.#options.configuration?.()?.scribes.length !== 1) return;
@@ -581,9 +591,9 @@ export class Links {
   }
 
   /**
-   * Returns whether `newcomer` is a second scribe that runs on a copy of the directory of `older`, while `older` is
-   * still alive. If so, also raises an alarm. The copy must not take over the original's link, because the two share
-   * one identity, which could then vote twice (R26).
+   * Returns whether two live scribes run on copies of one directory: the scribe behind the existing link `older`, and
+   * the scribe behind the new link `newcomer`. If so, also raises an alarm. The new link must then be refused, because
+   * the two scribes have the same storage uuid, and so one member could vote twice (R26).
    */
   #isCopy(newcomer: PeerLink, older: PeerLink): boolean {
     if (newcomer.peer.role !== 'scribe' || newcomer.listensAt === older.listensAt || !older.isAlive) return false;

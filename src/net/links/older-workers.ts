@@ -31,7 +31,10 @@ export class OlderWorkers {
     this.#clock = clock;
   }
 
-  /** Records that a worker has connected. It replaces any remembered worker with the same id or address. */
+  /**
+   * Records that a worker has connected. Any remembered worker with the same id or address is forgotten. The new worker
+   * is remembered only if its `protocol` is older than this server's.
+   */
   came(identity: WorkerIdentity, protocol: number): void {
     const known = this.#byIncarnation;
     for (const [incarnation, { identity: other, leftAt }] of known) {

@@ -18,23 +18,23 @@ import { CLOSE_POLICY, CLOSE_PROTOCOL_ERROR } from './transport/close-codes.ts';
 import { keptFrame, type Link, type LinkHandlers } from './transport/transport.ts';
 
 /**
- * The interval between calls of `sweep`. Timeouts are counted in sweeps and not measured with a clock, so that a pause
- * of this process is not mistaken for silence of the peer.
+ * The interval between calls of `PeerLink.sweep`, which checks whether the peer is alive. Timeouts are counted in these
+ * calls and not measured with a clock, so that a pause of this process is not mistaken for silence of the peer.
  */
 export const SWEEP_MILLIS = 500;
 const PING_AFTER_SWEEPS = 2;
 /**
  * Each side pings only when it has received no message for a while. If messages flow only towards the dialler, the
- * dialler never pings, so the acceptor must ping too. The acceptor waits longer, so that on an idle link only the
- * dialler pings.
+ * dialler never pings, and the acceptor would hear nothing and close the link. So the acceptor pings too. It waits
+ * longer than the dialler, so that on an idle link only the dialler pings.
  */
 const ACCEPTOR_PINGS_AFTER_SWEEPS = 4;
 const FRESH_SWEEPS = 2;
-/** The length of one interval of TCP statistics: one minute. */
+/** The TCP statistics begin a new interval once a minute. They report the current interval and the previous one. */
 const TCP_STATISTICS_SWEEPS = 120;
 const DIALLER_GIVES_UP_SWEEPS = 8;
 const ACCEPTOR_GIVES_UP_SWEEPS = 16;
-/** While a large message from the leader is still arriving, a heartbeat is simulated at this interval (`partial`). */
+/** While a large message is arriving, `PeerLink.partial` simulates a heartbeat of the leader at this interval. */
 const REPEAT_MILLIS = 60;
 
 export interface PeerLinkOptions {
@@ -76,7 +76,10 @@ export class PeerLink implements LinkHandlers {
   /** Number of sweeps since any data arrived from the peer. */
   #silentSweeps = 0;
   #received = 0;
-  /** The last append from this peer, which `partial` repeats as a heartbeat. Its batches may have been overwritten. */
+  /**
+   * The last append from this peer, which `partial` repeats as a heartbeat. Do not use its batches: they may point into
+   * a receive buffer that has been reused.
+   */
   #lastAppend: Append | null = null;
   /** When the current interval of REPEAT_MILLIS began; 0 unless a large message is arriving. */
   #partsSince = 0;
@@ -168,9 +171,9 @@ export class PeerLink implements LinkHandlers {
     this.#silentSweeps = received === this.#received ? this.#silentSweeps + 1 : 0;
     this.#received = received;
     const dialled = this.wanted !== null;
-    // A scribe's fast path handles appends inside the addon, so `message` does not see them, and a busy leader would
-    // seem quiet. We would ping that leader, and its pong would interrupt the fast path. So on such a link, any
-    // incoming bytes count as a message.
+    // A scribe's fast path handles appends inside the addon, so `#quietSweeps` would grow even while the leader is
+    // busy sending. This server would then ping the leader, and the pong would interrupt the fast path. So on a link
+    // that may use the fast path, any incoming bytes reset `#quietSweeps`.
     const mayUseFastPath = !dialled && this.link.native != null;
     this.#quietSweeps = mayUseFastPath && this.#silentSweeps === 0 ? 0 : this.#quietSweeps + 1;
     if (this.#quietSweeps >= (dialled ? PING_AFTER_SWEEPS : ACCEPTOR_PINGS_AFTER_SWEEPS)) this.link.send(PING);

@@ -116,7 +116,10 @@ export function whyForbidden(certified: CertifiedName | null, call: ClientReques
 export const isOutsider = (certified: CertifiedName | null, members: readonly ScribeMember[]): boolean =>
   certified?.role === 'scribe' && members.length > 0 && !members.some(({ scribeId }) => scribeId === certified.id);
 
-/** Checks the handshake of an incoming link. Throws FORBIDDEN if the certificate does not allow what it claims. */
+/**
+ * Checks the handshake of an incoming link. Throws FORBIDDEN if the caller's certificate does not allow the identity
+ * that the caller claims.
+ */
 export function checkCaller(
   certified: CertifiedName | null,
   caller: LinkIdentity,

@@ -38,7 +38,10 @@ export class TcpStatistics {
     this.#read = read;
   }
 
-  /** Begins a new interval. `status` covers the current interval and the previous one. */
+  /**
+   * Begins a new interval. The owner calls this periodically. `status` counts the packets of the current and the
+   * previous interval, and so forgets older losses.
+   */
   nextInterval(): void {
     const counts = this.#read();
     this.#before = this.#latest;

@@ -84,9 +84,12 @@ class Upload {
 
 /**
  * Writes a blob from its encoded pieces, at the pace of the fastest `quorum` scribes. A scribe that falls too far
- * behind fetches the blob later from the other scribes. For a snapshot or a bundle, `describe` is called after the last
- * piece and returns the blob's metadata. Resolves with the scribes that have stored the blob durably. If fewer than
- * `quorum` have, rejects with the errors of the scribes that failed.
+ * behind fetches the blob later from the other scribes.
+ *
+ * Resolves with the scribes that have stored the blob durably. If fewer than `quorum` have, rejects with the errors of
+ * the scribes that failed.
+ *
+ * @param describe - Returns the metadata of a snapshot or a bundle. It is called after the last piece.
  */
 export async function writeBlob(
   links: readonly BlobHolder[],
@@ -177,8 +180,8 @@ export async function readPiece(
 }
 
 /**
- * How much `readBlob` reads ahead. More would queue up on a slow link, and delay the replies so much that `askAny`
- * would repeat the requests to a second scribe.
+ * How much `readBlob` reads ahead. With more, replies would queue up on a slow link. `askAny` would then find them
+ * overdue, and repeat the requests to a second scribe.
  */
 const AHEAD_BYTES = 2 * 1024 * 1024;
 /**

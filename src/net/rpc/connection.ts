@@ -36,15 +36,19 @@ import type { Access } from '../security.ts';
 
 /** Maximum bytes of requests that wait to be sent to one worker. Further requests are refused with OVERLOADED. */
 const MAX_QUEUED_BYTES = 64 * 1024 * 1024;
-/** The transport closes the link at this many queued bytes. MAX_QUEUED_BYTES is lower, so that this never happens. */
+/**
+ * The transport closes the link at this many queued bytes. That never happens, because requests are refused earlier, at
+ * MAX_QUEUED_BYTES.
+ */
 const MAX_OUTBOX_BYTES = MAX_QUEUED_BYTES + MAX_FRAME_BYTES;
 
 /** The time limit for one attempt to connect. It can be generous, because other addresses are tried in parallel. */
 export const DIAL_MILLIS = 10_000;
 
 /**
- * The interval between checks for a silent server. The server counts as lost after several checks in a row without
- * data. No check runs while this process is paused, so a pause is not mistaken for silence.
+ * The interval between sweeps. A sweep checks whether the server has sent any data since the previous sweep. The server
+ * counts as lost after several sweeps in a row without data. Counting sweeps instead of time means that a pause of this
+ * process is not mistaken for silence.
  */
 const SWEEP_MILLIS = 100;
 /** Round trips to wait in addition to `responseTimeoutMillis` before a silent worker counts as lost. */
@@ -65,7 +69,10 @@ export interface ConnectionOptions extends Pick<Access, 'clusterId' | 'keepTo'> 
   /** True to reach the worker at `address`, even if a scribe shares its port. */
   readonly wantsWorker?: boolean;
   readonly identity: LinkIdentity;
-  /** How long a worker with unanswered requests may be silent, in ms. Default 400. Three round trips are added. */
+  /**
+   * How long a worker may be silent while requests are unanswered, in ms. Default 400. The connection allows three
+   * round trips on top of this time.
+   */
   readonly responseTimeoutMillis?: number;
   /** Called with the addresses of other workers whenever they change. If absent, the addresses are not requested. */
   readonly onWorkers?: (addresses: readonly string[]) => void;
@@ -94,7 +101,7 @@ export class Connection {
   #onClosed: () => void = () => {};
   #closeWhenIdle = false;
   #silentSweeps = 0;
-  /** The number of checks in a row without data after which the server counts as lost. */
+  /** The number of sweeps in a row without data after which the server counts as lost. */
   readonly #givesUpSweeps: number;
   #received = 0;
   #cancelSweep: (() => void) | null = null;
@@ -307,6 +314,7 @@ export class Connection {
 
   #sweepLater(): void {
     this.#cancelSweep ??= systemClock.setTimer(SWEEP_MILLIS, () => {
+      // Read the network data that has arrived before the sweep decides that the server is silent.
       this.#cancelSweep = systemClock.soon(() => this.#sweep());
     });
   }

@@ -38,9 +38,9 @@ export interface DataBlobStore {
    * copy the bytes from its own log and data blobs. Only the leader can do this. `plans` are outputs of `DataBlobPlan`.
    * They are concatenated into one plan, which must not exceed MAX_PLAN_BYTES.
    *
-   * Also rejects with RANGE_GONE, BEYOND_TAIL or CORRUPT if too many scribes lack the plan's sources, for example
-   * because they have dropped that part of the log. So keep the bytes until this resolves, and on failure `write` them
-   * under another id.
+   * Besides the errors of `write`, rejects with RANGE_GONE, BEYOND_TAIL or CORRUPT if too many scribes lack the bytes
+   * that the plan tells them to copy, for example because they have dropped that part of the log. So keep the bytes in
+   * memory until this resolves. If it rejects, `write` them under another id.
    */
   assemble(id: number, plans: readonly Uint8Array[]): Promise<void>;
   /**
@@ -58,9 +58,10 @@ export interface DataBlobStore {
    */
   readTokenFor(ranges: readonly DataBlobRange[]): Promise<Uint8Array | null>;
   /**
-   * Sends the scribes the catalog of data blobs that are needed as of the committed log index `index`. The scribes
-   * delete the data blobs with id <= `through` that are neither `live` nor `open`, and fetch the `live` ones that they
-   * do not have. Resolves when a quorum has the catalog; the other scribes get it from that quorum.
+   * Sends the scribes the catalog, which says which data blobs are needed as of a committed log index. The scribes
+   * delete each data blob whose id is at most `catalog.through` and is in neither `catalog.live` nor `catalog.open`.
+   * They fetch any data blob in `catalog.live` that they lack. Resolves when a quorum has the catalog; the other
+   * scribes get it from that quorum.
    *
    * The `DataBlobStore` that a worker gives to a service checks the catalog first. It rejects with BAD_OPTION if the
    * catalog is malformed, or would delete a data blob that is still receiving out-of-line values.
@@ -80,15 +81,17 @@ export type LogPlan = (id: number, plan: Uint8Array) => Promise<EntryId>;
 export const openDataBlobStore = (access: Access, members: DataBlobMembers, logPlan: LogPlan): DataBlobStore =>
   new ScribeDataBlobs(access, members, logPlan);
 
-/** Error codes with which a scribe says that it lacks the sources of a plan. It could still accept a plain `write`. */
+/** Error codes of a scribe that lacks the bytes that a plan tells it to copy. It could still accept a plain `write`. */
 const NO_SOURCE: readonly string[] = ['RANGE_GONE', 'BEYOND_TAIL', 'CORRUPT'];
-/** How long `assembleOn` waits for the last scribes after a quorum has answered. Their disks might hang forever. */
+/** How long `assembleOn` waits for the other scribes after a quorum has answered. Their disks might hang forever. */
 const OTHERS_MILLIS = 2000;
 
 /**
- * Waits for the scribes to build a data blob from its plan. Resolves as `askQuorum` does, but may give up earlier. Once
- * a quorum of scribes have each either succeeded or reported missing sources, a plain `write` could succeed. From then
- * on it waits at most `OTHERS_MILLIS`, so that the caller can fall back to `write`.
+ * Waits for the scribes to build a data blob from its plan. Resolves as `askQuorum` does, but may give up earlier so
+ * that the caller can fall back to a plain `write`.
+ *
+ * A scribe that has succeeded, or has answered with a code in NO_SOURCE, could accept such a `write`. Once those
+ * scribes form a quorum, this function waits at most `OTHERS_MILLIS` for the others.
  */
 function assembleOn(scribes: readonly Peer[], quorum: number, call: BlobCall): Promise<Gathered<Peer>> {
   const answers: Peer[] = [];
@@ -312,8 +315,9 @@ export const listDataBlobsOfAll = async (holders: readonly BlobHolder[]): Promis
   (await Promise.all(holders.map((holder) => listDataBlobs([holder], 1)))).flatMap(({ answers }) => answers);
 
 /**
- * Returns the ids of the live data blobs of which no answering scribe has an intact copy. Rejects with CHANGE_REFUSED
- * if `quorum` or more scribes fail to answer, because only those scribes might have the newest catalog.
+ * Returns the ids of the live data blobs (those that the newest catalog lists as needed) of which no answering scribe
+ * has an intact copy. Rejects with CHANGE_REFUSED if `quorum` or more scribes fail to answer. A catalog is stored on
+ * `quorum` scribes, so the newest one might then be only on the scribes that did not answer.
  */
 export const dataBlobsOnNoScribe = (
   access: Access,
@@ -380,9 +384,9 @@ export function findDataBlobs(
 }
 
 /**
- * Waits until the scribe `leaving` can be removed without endangering data blobs. Each live data blob must be on a
- * quorum of the scribes that stay. If fewer than a quorum answer, it must be on every scribe that answers. Cold data
- * blobs (ids up to `coldThrough`) are exempt, because the archive has them.
+ * Waits until the scribe `leaving` can be removed without endangering data blobs. Each needed data blob that it has
+ * must also be on a quorum of the scribes that stay. If fewer than a quorum of them answer, the data blob must be on
+ * all that do answer. Cold data blobs (ids up to `coldThrough`) are exempt, because the archive has them.
  *
  * Rejects with CHANGE_REFUSED if copies are still missing after a few seconds. The leaving scribe may have the only
  * copy of a data blob, so this function waits for its answer for as long as the link to it works.

@@ -2,9 +2,9 @@
  * Reads the log from scribes over the network, for tools, change feeds and the archive.
  *
  * `readScribeLog` reads one scribe's log. `readClusterLog` reads the committed log, and moves to another scribe when
- * one fails or lags. Each request names the index and term of the last entry that was read, and the scribe checks both
- * (R6). So the result has no gaps or repeats, even if it comes from several scribes. A scribe keeps the entries that a
- * connected reader still needs, unless the reader falls too far behind.
+ * one fails or lags. Each request names the index and term of the last entry that was read, and the scribe checks that
+ * its log has that entry (R6). So the result has no gaps or repeats, even if it comes from several scribes. A scribe
+ * keeps the entries that a connected reader still needs, unless the reader falls too far behind.
  */
 
 import { pause, setStallAwareTimeout, systemClock } from '../../base/clock.ts';
@@ -40,12 +40,12 @@ const READ_BYTES = 4 * 1024 * 1024;
 /** The size of one request of a throttled reader (see `isThrottled`) if the round trip is short. */
 const THROTTLED_READ_BYTES = 128 * 1024;
 /**
- * A throttled request asks for THROTTLED_READ_BYTES * floor(round-trip time / THROTTLED_MILLIS), so that a distant
- * scribe gives about the same throughput as a near one.
+ * A throttled request grows with the round-trip time, so that a distant scribe gives about the same throughput as a
+ * near one. It asks for THROTTLED_READ_BYTES for every THROTTLED_MILLIS of that time: at 10 ms, five times as much.
  */
 const THROTTLED_MILLIS = 2;
 const LINK_MILLIS = 4000;
-/** Milliseconds to wait for a connected scribe's answer. It can be long, as a dead connection is detected sooner. */
+/** How long to wait for a connected scribe's answer. This can be long, since a dead connection fails sooner anyway. */
 const ANSWER_MILLIS = 60_000;
 
 export interface LogReaderOptions extends Access {
@@ -101,8 +101,8 @@ function refusal(outcome: 'gone' | 'unknown' | 'conflict', address: string, inde
 export interface ReadingEnd {
   /**
    * Reading ends after the batch that contains this index, and waits for that batch to be committed. With Infinity, the
-   * reader follows the log forever, and never gives up on silent scribes. By default, reading ends at the highest index
-   * that the scribes know to be committed when it starts.
+   * reader follows the log forever, and never gives up on silent scribes. The default is the highest commit index that
+   * a scribe reports when the reading starts.
    */
   readonly until?: Index;
   /** Ends the reading, without an error. */
@@ -172,8 +172,8 @@ export async function readBatchAt(
 }
 
 /**
- * Reads the batches after the index of `guess`. The term of `guess` may be too high. In that case the scribe refuses,
- * and its reply has a hint with the right term. The read is then repeated with that term.
+ * Reads the batches after the entry at `guess.index`. A request must also name that entry's term, and `guess.term` may
+ * be too high. In that case the scribe refuses, with a hint that has the right term, and the read is repeated with it.
  */
 async function readAfter(options: LogReaderOptions, guess: EntryId): Promise<ReadReply> {
   const link = await ReadLink.open({ ...options, withBulk: true, isThrottled: () => true });
@@ -311,8 +311,11 @@ class ClusterReader {
   }
 
   /**
-   * Polls all scribes once a second while reading from `address`. Aborts `visit` if that scribe does not deliver
-   * entries that another scribe had already committed at the previous poll.
+   * Polls all scribes once a second while reading from the scribe at `address`. Abandons that scribe, by aborting
+   * `visit`, in two cases:
+   * - Another scribe knew at the previous poll that the next entry is committed, while this one has stalled or has
+   *   nothing more to deliver.
+   * - `end` is finite, the caller has waited for GIVE_UP_MILLIS, and this scribe is not among the `#holders`.
    */
   #watch(address: string, end: Index, visit: AbortController): void {
     /** The highest commit index of another scribe at the previous poll; 0 if no other scribe has the next entry. */

@@ -116,7 +116,7 @@ export function loadObject(
 
 /**
  * Returns the ids of the bundles with this code hash (32 hex digits). If none is found and fewer than half of the
- * scribes have answered, rejects with the errors of the others.
+ * scribes have answered, a bundle may still exist. The call then rejects with the errors of the scribes that failed.
  */
 export async function findBundles(
   access: Access,
@@ -163,8 +163,8 @@ export async function listObjects(
     const { objects } = await ask(holder, { kind: 'listObjects' }, 'objectList');
     return { address: holder.address, objects };
   };
-  // If the scribes have moved, `holders` may list each of them under its old and its new address. So do not give up
-  // while half of the addresses can still answer.
+  // If the scribes have moved, `holders` may list each of them under its old and its new address, and half of the
+  // addresses are then certain to fail. So go on waiting as long as half of the addresses can still answer.
   const gathered = await askQuorum(holders, enough, list, Math.min(enough, holders.length / 2));
   return { ...gathered, asked: holders.length };
 }
@@ -203,7 +203,10 @@ export async function describeObject(holders: readonly BlobHolder[], id: ObjectI
   return descriptor;
 }
 
-/** For each object that has failed its hash check: the index in `sources` of the one source that is read next. */
+/**
+ * After an object has failed its hash check, `piecesOfObject` tries its sources one at a time. For each such object,
+ * this holds the position in `sources` of the source to try next.
+ */
 const suspects = new Map<ObjectId, number>();
 
 /**

@@ -51,16 +51,16 @@ const SILENCE_MILLIS = 5000;
  */
 const GRACE_MILLIS = 200;
 /**
- * A scribe that has missed the grace period counts as a straggler for `forMillis`, or until it answers again.
- * `askQuorum` waits only `graceMillis` for stragglers.
+ * A scribe that has not answered within the grace period counts as a straggler for `forMillis`, or until it answers
+ * again. If only stragglers remain to answer, `askQuorum` shortens the grace period to `graceMillis`.
  */
 const STRAGGLER = { graceMillis: 20, forMillis: 10_000 };
 /**
- * How long a scribe's zone is cached. It is looked up again, because the scribe may have been down at the last look-up,
+ * How long a scribe's zone is cached. The cache must expire, because the scribe may have been down at the last look-up,
  * or another scribe may have taken its address since.
  */
 const ZONE_MILLIS = 30_000;
-/** The interval at which a poll opens new links. Several TLS handshakes in a row would delay a leader's writes. */
+/** A poll opens its new links this far apart, because several TLS handshakes at once would delay a leader's writes. */
 const APART_MILLIS = 50;
 /** A poll waits this long for a status. An answer that comes later is used by the next poll. */
 const LATE_MILLIS = 500;
@@ -437,9 +437,9 @@ interface Failed {
 }
 
 /**
- * The least informative error codes. To choose one code for several failures, `failure` prefers any code that is not
- * listed here, and then the code that is listed first. RANGE_GONE is last, because "this does not exist" is true only
- * if every scribe says so.
+ * The error codes that say little about a cause, from the most to the least informative. The function `failure` must
+ * choose one code for the failures of several scribes. It prefers a code that is not listed here, and otherwise takes
+ * the earliest in this list. RANGE_GONE is last, because "this does not exist" is true only if every scribe says so.
  */
 const VAGUE = ['UNREACHABLE', 'CONNECTION_LOST', 'CORRUPT', 'RANGE_GONE'];
 
@@ -465,8 +465,10 @@ const stragglers = new Map<string, number>();
 
 /**
  * Runs `act` for all scribes concurrently. Resolves when all calls of `act` have settled, or at the end of a short
- * grace period, with the answers and failures so far. The grace period starts when `enough` scribes have succeeded, or
- * when so many have failed that fewer than `useful` can succeed. Never rejects: the caller must count the answers.
+ * grace period, with the answers and failures so far. Never rejects: the caller must count the answers.
+ * @param enough - The grace period starts when this many scribes have succeeded.
+ * @param useful - The fewest answers that are of any use to the caller. The grace period also starts when so many
+ * scribes have failed that this number cannot be reached.
  */
 export function askQuorum<Scribe extends { readonly address: string }, T>(
   scribes: readonly Scribe[],
@@ -590,10 +592,12 @@ const isPreferred = (source: Source): boolean =>
   source.isNear?.() === true && latencyOf(source).latencyMillis < MIN_WAIT_MILLIS;
 
 /**
- * Runs `act` for one source (a scribe that may have the data) after another, and resolves with the first success. It
- * starts with `atOnce` sources concurrently. If a source fails or is slow, the next source is tried as well. Sources in
- * the caller's zone come first, then those that are expected to answer soonest. Each source is tried only once. Rejects
- * if all sources fail; `what` names the data in that error.
+ * Runs `act` for one source (a scribe that may have the data) after another, and resolves with the first success. If a
+ * source fails or is slow, the next source is tried as well. Sources in the caller's zone come first, then those that
+ * are expected to answer soonest. Each source is tried only once. Rejects if all sources fail.
+ * @param what - Names the data in the error.
+ * @param atOnce - How many sources are tried concurrently from the start.
+ * @param minWaitMillis - The shortest wait for an answer before one more source is tried.
  */
 export function askAny<Holder extends Source, T>(
   sources: readonly Holder[],

@@ -26,7 +26,7 @@ export interface Usage extends ProcessTimes {
   readonly written?: ScribeStatus['written'];
   /** How long a worker has delayed writes so that a snapshot could keep up with them. Absent for a scribe. */
   readonly throttledMillis?: number;
-  /** Whether a worker is waiting for a snapshot whose state must first be rebuilt from the log. Absent for a scribe. */
+  /** Whether a snapshot is due, and some worker is rebuilding the state from the log for it. Absent for a scribe. */
   readonly isRebuilding?: boolean;
   /** The current term if the server is the leader; otherwise absent. */
   readonly leadingTerm?: number | undefined;
@@ -42,8 +42,8 @@ const FILL_MILLIS = 400;
 /** TCP needs about this many round trips to reach its full speed. */
 const FILL_ROUND_TRIPS = 16;
 /**
- * Bursts double in size until one spends about this long in the link's queue. Much larger bursts could delay heartbeats
- * and cause an election.
+ * Throughput is measured with bursts of data, which double in size until one waits about this long in the link's queue.
+ * Much larger bursts could delay heartbeats and cause an election.
  */
 const QUEUE_MILLIS = 30;
 const MAX_BURST_BYTES = 8 * 1024 * 1024;

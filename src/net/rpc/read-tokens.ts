@@ -15,8 +15,8 @@ import type { Access } from '../security.ts';
 import { ask, askAny, askQuorum, type Peer, Peers } from './peers.ts';
 
 /**
- * A worker fetches a scribe's key again once the key is `renewed` ms old, and stops signing with it once it is `used`
- * ms old. Scribes accept a key for 30 s.
+ * Two ages of a scribe's key. At the age `renewed`, a worker fetches the key again. At the age `used`, the worker stops
+ * signing with the key. Scribes accept a key for 30 s, which leaves the client time to use its token.
  */
 const KEY_MILLIS = { renewed: 5000, used: 15_000 };
 
@@ -86,8 +86,8 @@ export class ReadWindow {
 }
 
 /**
- * How long a read waits for the first link to any scribe. If no link opens in time, later reads fail without waiting
- * until a link is open.
+ * How long a read waits for the first link to any scribe. If no link opens in that time, later reads do not wait. They
+ * fail immediately for as long as no link is open.
  */
 const FIRST_LINK_MILLIS = 500;
 /**
@@ -96,7 +96,10 @@ const FIRST_LINK_MILLIS = 500;
  */
 const SECOND_SCRIBE_MILLIS = 1000;
 const REDIAL_MILLIS = 10_000;
-/** Links close after one to two periods of this length without a read, because a scribe limits its client count. */
+/**
+ * A scribe serves only a limited number of clients, so idle links are closed. A timer with this period closes them
+ * when a whole period has passed without a read.
+ */
 const IDLE_MILLIS = 15_000;
 
 /** Reads from scribes with read tokens, in a client. */

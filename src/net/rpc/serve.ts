@@ -8,8 +8,10 @@ import { CLOSE_PROTOCOL_ERROR } from '../links/transport/close-codes.ts';
 import type { Link, LinkHandlers } from '../links/transport/transport.ts';
 
 /**
- * Returns the handlers for a client's link. They answer pings, and `padding` requests (filler that measures a link's
- * speed). They pass all other permitted requests to `handle`. A request's bytes are valid only until `handle` returns.
+ * Returns the handlers for a client's link. The handlers themselves answer pings, forbidden requests, and `padding`
+ * requests (filler that measures a link's speed).
+ * @param protocol The link's protocol version. A request that needs a newer version closes the link.
+ * @param handle Receives every other request. The request's bytes are valid only until `handle` returns.
  */
 export const answerRequests = (
   link: Link,

@@ -3,7 +3,7 @@
  * server's side. Settings come in three layers, and each layer takes precedence over the one before:
  *
  * 1. The settings that the server was started with.
- * 2. Kept settings, which an operator sets and which last until the server stops.
+ * 2. "Kept" settings, which an operator sets and which the server keeps until it stops.
  * 3. An override, which expires after a time, called its lease, unless it is renewed. So a tool that overrides settings
  *    and then crashes leaves no change behind.
  *
@@ -51,9 +51,9 @@ export async function overrideSettings(
 }
 
 /**
- * Changes a server's settings until it stops. The change is merged with earlier kept settings, and empty `settings`
- * drop them all. After BAD_OPTION, FORBIDDEN or WRONG_PROTOCOL, nothing was changed. After CONNECTION_LOST, the
- * server's status shows whether the change was made.
+ * Changes a server's settings until it stops. `settings` is merged into the kept settings of earlier calls. An empty
+ * `settings` drops all kept settings instead. After BAD_OPTION, FORBIDDEN or WRONG_PROTOCOL, nothing was changed. After
+ * CONNECTION_LOST, the server's status shows whether the change was made.
  */
 export async function keepSettings(address: string, access: Access, settings: Settings): Promise<void> {
   checkSettings(settings);
@@ -122,7 +122,7 @@ export class SettingsLease {
     return this.#inForce;
   }
 
-  /** Call this when the server's own settings have changed. It reapplies the kept settings and the override on top. */
+  /** Call this when the server has changed its base settings (layer 1). Reapplies the other two layers on top. */
   reconfigured(): void {
     this.#configured = this.#apply({});
     this.#inForce = this.#apply(this.#held?.settings ?? {});

@@ -69,8 +69,9 @@ export function markVerified(
 }
 
 /**
- * Makes the scribes drop the log before a verified snapshot now, even entries that log readers still need. Rejects with
- * the scribes' errors, and the outcome is then unknown.
+ * Makes the scribes drop the log before a verified snapshot now, even entries that log readers still need. To do so, it
+ * marks the snapshot as verified again, with a retention of zero. Rejects with the scribes' errors, and the outcome is
+ * then unknown.
  */
 export function compactLog(access: Access, snapshot: Snapshot): Promise<void> {
   const { scribes, quorum } = storageOf(snapshot.configuration.configuration);

@@ -26,7 +26,8 @@ export const ANYBODY: Access = { clusterId: ANY_CLUSTER };
 
 /**
  * Returns connection settings for a caller that knows addresses but no cluster id. The settings remember the cluster of
- * the first server that answers. From then on they refuse other clusters, which may later reuse one of the addresses.
+ * the first server that answers, and from then on refuse servers of any other cluster. This matters if another cluster
+ * later reuses one of the addresses.
  */
 export function firstCluster(security?: Security): Access {
   let known = ANY_CLUSTER;
@@ -312,8 +313,8 @@ export async function awaitLeader(
     const leader = leaderAmong(statuses);
     const [, mismatch] = leader?.notReady?.split(`${WRONG_MACHINE}: `) ?? [];
     if (mismatch !== undefined) throw new ScriptoriumError('HALTED', mismatch, { outcome: 'not-executed' });
-    // A new leader's commit index may still be too low. So also wait until the leader has applied all entries that were
-    // in its log when this loop first saw it lead in this term.
+    // A new leader's commit index may still be too low, so it is not enough that the leader has applied up to there.
+    // The leader must also have applied all entries that its log had when this loop first saw it lead in this term.
     if (leader !== null && leader.term !== firstSeen?.term) firstSeen = leader;
     if (leader !== null && leader.appliedIndex >= Math.max(leader.commitIndex, firstSeen?.tailIndex ?? 0))
       return leader;

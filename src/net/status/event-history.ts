@@ -42,9 +42,12 @@ export interface Activity {
   readonly intervalMillis: number;
   /** Time since the end of the newest interval. */
   readonly ageMillis: number;
-  /** The number of entries that a worker committed as leader, or that a scribe learned were committed. */
+  /** On a worker, the number of entries that it committed as leader. On a scribe, the number that it saw committed. */
   readonly amounts: readonly number[];
-  /** The median latency: of committing a batch on a worker, and of a disk write on a scribe. 0 if there were none. */
+  /**
+   * The median latency. A worker measures the time to commit a batch, and a scribe the time of a disk write. The value
+   * is 0 for an interval without measurements.
+   */
   readonly p50Micros: readonly number[];
   /** The 99th percentile of the latency in each interval. */
   readonly p99Micros: readonly number[];

@@ -1,4 +1,4 @@
-/** Collects the part of a server's status that describes its process and its machine. */
+/** Collects the part of a server's status that describes its process and the computer on which it runs. */
 import { readdirSync } from 'node:fs';
 import { availableParallelism, cpus, hostname, release, totalmem } from 'node:os';
 import { systemClock } from '../../base/clock.ts';
@@ -39,7 +39,8 @@ function descriptors(): HostStatus['descriptors'] {
   try {
     return { open: readdirSync('/proc/self/fd').length, limit };
   } catch {
-    return { open: limit, limit }; // Reading the directory needs a descriptor too, so assume that none is left.
+    // Reading the directory needs a file descriptor itself, so a failure suggests that all descriptors are in use.
+    return { open: limit, limit };
   }
 }
 

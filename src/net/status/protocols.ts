@@ -8,7 +8,8 @@ import type { ScribeStatus } from './status.ts';
 /**
  * Returns a description of each server that is not known to speak `protocol`. These are:
  * - member scribes, voters or not, that speak an older version or have no status in `scribes`;
- * - workers with an older version that a scribe or the leader is connected to, or was recently (older-workers.ts).
+ * - workers that speak an older version, and are or recently were connected to a scribe or to the leader
+ *   (older-workers.ts).
  */
 export function serversLackingProtocol(
   protocol: number,

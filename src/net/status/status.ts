@@ -39,7 +39,7 @@ export interface ObjectsStatus {
   readonly missing: readonly IncompleteObject[];
   /** Number of damaged objects that were replaced since this scribe started. */
   readonly repaired: number;
-  /** The `detail` of the alarm `failing-repair`, or null if it is not raised. Older versions read this field. */
+  /** The `detail` of the alarm `failing-repair`, or null if it is not raised. It is here for older versions to read. */
   readonly lastError: string | null;
 }
 
@@ -50,11 +50,14 @@ export interface DataBlobsStatus {
   /** The total size of those data blobs. */
   readonly bytes: number;
   /**
-   * Bytes of data blobs that the scribe wants to drop as soon as they are archived; 0 without tiering. Absent in older
-   * versions.
+   * Bytes of data blobs that the scribe wants to delete from its disk once the archive has them; 0 without tiering.
+   * Absent in older versions.
    */
   readonly excessBytes?: number;
-  /** How many bytes of cold data blobs the scribe has room to fetch again. Absent in older versions. */
+  /**
+   * Room in bytes for cold data blobs, which the scribe has deleted because they are archived, and may fetch again.
+   * Absent in older versions.
+   */
   readonly spareBytes?: number;
   /** Number of data blobs that this scribe lacks. It gets them from the other scribes. */
   readonly missing: number;
@@ -64,7 +67,7 @@ export interface DataBlobsStatus {
   readonly repaired: number;
   /** True if the scribe refused the last data blob for lack of space, and has deleted no data blob since. */
   readonly isFull: boolean;
-  /** The `detail` of the alarm `failing-repair`, or null if it is not raised. Older versions read this field. */
+  /** The `detail` of the alarm `failing-repair`, or null if it is not raised. It is here for older versions to read. */
   readonly lastError: string | null;
 }
 
@@ -227,13 +230,13 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   readonly machine: string;
   /** The hash of the running code, as recorded in the log. For a built-in state machine, this is its version. */
   readonly code: string;
-  /** The hash of the code that this worker was started with. It differs from `code` if the log names other code. */
+  /** The hash of the code that this worker was started with. The log may make the worker run other code (`code`). */
   readonly startedCode: string;
   /** The settings of the running code, as they were given. The hash `code` covers them. Absent if there are none. */
   readonly machineSettings?: Readonly<Record<string, unknown>>;
   /**
-   * The major version of Node.js on the leader that answered the last applied commands. Absent if the log does not
-   * record the version, or if the results cannot depend on it.
+   * The major version of Node.js that the leader ran when it answered the commands that this worker applied last.
+   * Absent if the log does not record the version, or if the state machine's results cannot depend on the version.
    */
   readonly answeringNodeMajor?: number;
   /**
@@ -273,7 +276,7 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   readonly configuration: IndexedConfiguration;
   /** Index of a log entry that this worker needs but no scribe can deliver (R31). Null unless the worker has halted. */
   readonly haltedAt: number | null;
-  /** A committed entry that this leader's log lacks, as reported by the server `knownBy`; null if none is known. */
+  /** A committed entry that this leader's log lacks; null if none is known. Its `knownBy` is the reporting server. */
   readonly missing: MissingEntry | null;
   /** The index of the last entry in the worker's log, which may not be committed yet. */
   readonly tailIndex: number;

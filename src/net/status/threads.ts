@@ -8,8 +8,10 @@ import { basename } from 'node:path';
 import { systemClock } from '../../base/clock.ts';
 
 /**
- * The names under which threads are reported. `own` is the thread that calls `processTimes`. `machine` applies commands
- * to the live state. `copy` applies commands to a copy of the state, for a snapshot or a dry run.
+ * The names under which threads are reported:
+ * - `own`: the thread that calls `processTimes`.
+ * - `machine`: the thread that applies commands to the live state.
+ * - `copy`: a thread that applies commands to a copy of the state, for a snapshot or a dry run.
  */
 export const THREAD_NAMES = { own: 'event loop', machine: 'state machine', copy: 'state copy' } as const;
 

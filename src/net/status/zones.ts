@@ -4,8 +4,11 @@ import type { StorageUuid } from '../../core/types.ts';
 import type { LinksStatus } from '../links/links.ts';
 
 /**
- * Whether a spare can replace a dead scribe. Only a `ready` spare can. A `member` is already a voter, a spare that is
- * `not blank` has the log of an earlier member, and a `failed` spare has a full or broken disk.
+ * Whether a spare can replace a dead scribe. Only a `ready` spare can. The others cannot, for these reasons:
+ * - `member`: the spare is already a voter.
+ * - `not blank`: it has the log of an earlier member.
+ * - `failed`: its disk is full or broken.
+ * - `unreachable`: it does not answer.
  */
 export type SpareState = 'ready' | 'member' | 'not blank' | 'failed' | 'unreachable';
 

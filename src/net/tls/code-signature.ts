@@ -40,8 +40,8 @@ export function whyNotSigned(credentials: Credentials, content: Uint8Array, sign
 }
 
 /**
- * Whether the signer's certificate has the same issuer as this process's certificate. If not, the signer's issuer may
- * be an old certificate authority, and the signature would become invalid when that authority is removed.
+ * Whether the signer's certificate has the same issuer as this process's certificate. If not, the signer's certificate
+ * may come from an old certificate authority. The signature would become invalid once that authority is not trusted.
  */
 export function hasOwnIssuer({ settings }: Credentials, signature: string): boolean {
   const [own] = certificatesIn(String(settings.cert));

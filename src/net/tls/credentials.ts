@@ -31,13 +31,14 @@ import { certificatesIn, isSignedBy, serialOf, serialsIn } from './signatures.ts
 /** If the files cannot be loaded at startup, they may be half replaced. They are read again after this time. */
 const REPLACED_MILLIS = 200;
 /**
- * When an authority is removed, the connections that relied on it must be reopened. A leader that lost all its links
- * simultaneously would lose its leadership. So the dialling side closes them one at a time, with this interval.
+ * When an authority is removed from `ca.crt`, the connections that relied on it must be closed and reopened. A leader
+ * that lost all its links simultaneously would lose its leadership. So the dialling side closes them one at a time,
+ * with this pause between them.
  */
 const TURN_MILLIS = 100;
 /**
- * When an authority is removed, the accepting side first waits for the dialling side to close the connection. It closes
- * the connection itself after a random time between `GRACE_MILLIS` and `2 * GRACE_MILLIS`.
+ * When an authority is removed, the accepting side gives the dialling side time to close the connection first. If the
+ * connection is still open after a random time between `GRACE_MILLIS` and twice that, the accepting side closes it.
  */
 const GRACE_MILLIS = 1000;
 /**
@@ -50,7 +51,7 @@ const LONGEST_WAIT_MILLIS = 10_000;
 const REQUIRED = ['tls.key', 'tls.crt', 'ca.crt'] as const;
 const REVOKED = 'revoked';
 const OPTIONAL = 'optional';
-/** Stands in for the directory of credentials that are not read from files. */
+/** The value of `directory` for credentials that are not read from files. */
 const MEMORY = 'memory';
 
 /** The texts of `tls.key`, `tls.crt` and `ca.crt`. */
@@ -84,9 +85,11 @@ function shownWith(certificate: X509Certificate): Chain {
 }
 
 /**
- * Builds the chain from `shown[0]` towards its root, taking issuers from `authorities` and the rest of `shown`. An
- * authority that was renewed with the same key has two certificates that both fit. We prefer one that is valid now,
- * then one that is among `authorities`, and then the one that expires last.
+ * Builds the chain of a certificate towards its root. An authority that was renewed with the same key has two
+ * certificates that both fit as the issuer. We prefer one that is valid now, then one that is among `authorities`, and
+ * then the one that expires last.
+ * @param shown The certificate, followed by the issuers that came with it.
+ * @param authorities The trusted authorities. The chain may use issuers from both lists.
  */
 function chainOf(shown: Chain, authorities: Chain, nowMillis: number): Chain {
   const rank = (certificate: X509Certificate): number =>
@@ -167,7 +170,7 @@ type Identified = Parameters<Credentials['identify']>[0];
 
 /** What is remembered about an open connection, so that its peer can be checked again later. */
 interface Guarded {
-  /** The certificates that the peer sent. They are kept, because Node.js reports the issuers only at the first call. */
+  /** The certificates that the peer sent. They are stored, because Node.js reports a peer's issuers only once. */
   readonly shown: Chain;
   readonly isDialled: boolean;
   /** When the connection must be closed because a certificate expires, in milliseconds since 1970. */
@@ -234,7 +237,7 @@ export class Credentials {
     return this.#material.name;
   }
 
-  /** The start of validity of the certificate that `endsMillis` refers to, in milliseconds since 1970. */
+  /** When the certificate that expires first in our chain became valid, in milliseconds since 1970. */
   get startsMillis(): number {
     return startOf(firstToEnd(this.#material.chain));
   }
@@ -299,7 +302,7 @@ export class Credentials {
     const name = nameIn(certificate);
     const shown = shownWith(certificate);
     const chain = this.#chainOf(shown);
-    const why = this.#whyNot(chain); // Check the dates too, because resuming a TLS session does not.
+    const why = this.#whyNot(chain); // This checks the dates too, which TLS skips when it resumes a session.
     if (why !== null || name === null) throw bad(`${why}`);
     const endsMillis = endOfConnection(chain);
     this.#guarded.set(socket, { shown, isDialled: side === 'dialled', endsMillis });
@@ -382,8 +385,8 @@ export class Credentials {
       const material = await read(this.directory);
       if (uriOf(material.name) !== uriOf(this.name))
         throw bad(`the new tls.crt is for another identity, ${uriOf(material.name)}`);
-      // Check our own certificate only if it has changed. Otherwise its expiry would keep a new `revoked` or `ca.crt`
-      // from taking effect.
+      // Check our own certificate only if it has changed. Otherwise, once it had expired, every reload would fail, and
+      // a new `revoked` or `ca.crt` could not take effect.
       if (material.settings.cert !== this.#material.settings.cert) checkUsable(this.directory, material);
       this.#material = material;
     } catch (error) {

@@ -2,7 +2,7 @@
 
 /**
  * The explanation for each error code. "Its certificate" means the peer's certificate. Do not reword "of an unknown
- * authority": callers that use a shared secret search for that phrase and replace it.
+ * authority": where certificates are made from a secret, callers replace that phrase with "not of this secret".
  */
 const REASONS: ReadonlyMap<string | undefined, string> = new Map([
   ['ERR_SSL_HTTP_REQUEST', 'the caller connected without TLS'],

@@ -35,8 +35,8 @@ const VERDICTS: ReadonlyMap<number, string> = new Map([
 ]);
 
 /**
- * Caches the addon's TLS contexts, since parsing a key is slower than a handshake. Reloading the certificates creates a
- * new settings object, so the cache never returns an outdated context.
+ * Caches the addon's TLS context for each settings object, because parsing the key takes longer than a handshake.
+ * Reloading the certificates creates a new settings object, so the cache never returns an outdated context.
  */
 const contexts = new WeakMap<SecureContextOptions, object>();
 
@@ -71,8 +71,10 @@ export class NativeTlsSocket extends Duplex implements SecureSocket {
   #isEstablished = false;
 
   /**
-   * Starts the handshake on `below`. On the dialling side, `serverName` is the host name to send, or empty for none,
-   * and `protocol` is the ALPN name to offer. On the accepting side, `serverName` is null.
+   * Starts the handshake on `below`.
+   *
+   * @param serverName Null on the accepting side. On the dialling side, the host name to send (SNI), or '' for none.
+   * @param protocol The ALPN name that the dialling side offers.
    */
   constructor(below: Socket, settings: SecureContextOptions, serverName: string | null, protocol = NATIVE_PROTOCOL) {
     super({ allowHalfOpen: true });
@@ -134,8 +136,8 @@ export class NativeTlsSocket extends Duplex implements SecureSocket {
   #exchange(arrived: Buffer, toSend: Buffer): void {
     if (this.#session === undefined || this.destroyed) return;
     const { plain, encrypted, isEstablished, isEnded, failure: reason } = this.#session.exchange(arrived, toSend);
-    // Little is written before the addon takes over the connection. So a full write queue means that the peer keeps
-    // provoking TLS replies and never reads them.
+    // This stream writes only a few bytes before the addon takes over the connection, too few to fill the socket's
+    // write queue. If the queue is full anyway, the peer keeps provoking TLS replies and never reads them.
     if (encrypted !== null && this.below.writableNeedDrain)
       this.destroy(failure('ECONNRESET', 'the peer does not read what is sent to it'));
     else if (encrypted !== null && this.below.writable) this.below.write(encrypted);

@@ -12,7 +12,10 @@ import type { CertifiedName } from './certified-name.ts';
 import { type CertificateFiles, Credentials } from './credentials.ts';
 import type { CertificateRequest, CertificateWithKey } from './issue.ts';
 
-/** The minimum length of a secret. A password is too weak, because anyone with a certificate can guess offline. */
+/**
+ * The minimum length of a secret. A password would be too weak, because anyone who has seen a certificate can test
+ * guesses of the secret against it offline.
+ */
 const MIN_BYTES = 32;
 /**
  * The lifetime of a certificate. It is long, because a link is closed when its certificate expires. A short lifetime
@@ -45,7 +48,8 @@ export class Secret {
       new ScriptoriumError('BAD_OPTION', `${subject} ${why}; run \`openssl rand -hex 32\` to make a secret`);
     if (typeof given !== 'string' && !isUint8Array(given)) throw bad('is neither a string nor bytes');
     const text = Buffer.from(given).toString('latin1');
-    // Measure text after trimming, but binary data before: 32 random bytes may happen to end in white space.
+    // White space around text does not count toward the length. In binary data it does, because 32 random bytes may
+    // happen to begin or end with white space.
     const { length } = /^[\s -~]*$/.test(text) ? text.trim() : text;
     if (length < MIN_BYTES) throw bad(`has ${length} bytes, but must have at least ${MIN_BYTES}`);
     const { deriveAuthority } = await import('./issue.ts');

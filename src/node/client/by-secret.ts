@@ -49,7 +49,7 @@ export async function openSecret(given: string | Uint8Array, wanted = ANY_CLUSTE
 /** Connects to the worker at `address`, and returns the cluster id in that worker's certificate. */
 async function clusterAt(address: string, credentials: Credentials, signal: AbortSignal): Promise<string> {
   const socket = openStream(workerAt(address), credentials, false) as TLSSocket;
-  socket.on('error', () => {}); // expected: the worker may reject the client's provisional certificate
+  socket.on('error', () => {}); // expected: the worker may reject a certificate that lacks the right cluster id
   try {
     await once(socket, 'secureConnect', { signal });
     const name = nameIn(socket.getPeerX509Certificate()!);

@@ -71,8 +71,8 @@ export class Backoff {
 let resolveNewest: (value: unknown) => void;
 let rejectNewest: (error: unknown) => void;
 /**
- * The executor that every call passes to `new Promise`. It saves `resolve` and `reject` for the constructor of `Call`.
- * Allocating a new closure for each call would double the time to create a promise.
+ * The executor of every call's promise. It saves `resolve` and `reject` in the two variables above, from which the
+ * constructor of `Call` takes them. Allocating a new executor for each call would double the time to create a promise.
  */
 const keepSettlers = (resolve: (value: never) => void, reject: (error: unknown) => void): void => {
   resolveNewest = resolve as (value: unknown) => void;
@@ -90,7 +90,7 @@ export class Call<T> {
   evenIfFull = false;
   /** True for a benchmark's call that no state machine sees. It needs no session, because duplicates do no harm. */
   isSynthetic = false;
-  /** True if the latest attempt has been sent, and could change the state. */
+  /** True if the latest attempt has been sent and is one that can change the state. */
   sent = false;
   #ended: (() => void) | null = null;
   /** True if an earlier attempt was sent and never answered, so that it may have taken effect. */
@@ -114,7 +114,7 @@ export class Call<T> {
     this.#convert = convert;
   }
 
-  /** Applies the caller's deadline and abort signal. Throws DEADLINE_BEFORE_SEND if either has already triggered. */
+  /** Applies the caller's options. Throws DEADLINE_BEFORE_SEND if the deadline is 0 or the signal is aborted. */
   expect({ deadlineMillis = DEFAULT_DEADLINE_MILLIS, signal, evenIfFull = false }: ProposeOptions): void {
     if (deadlineMillis === 0 || signal?.aborted === true) {
       const message = 'the deadline had passed, or the call was aborted, before anything was sent';
@@ -233,7 +233,10 @@ export class Call<T> {
     );
   }
 
-  /** Rejects a call that got no answer. The outcome is `unknown` if the call may take effect, else `not-executed`. */
+  /**
+   * Rejects a call that got no answer. If the call may take effect, the error has the code `sentCode` and the outcome
+   * `unknown`. Otherwise the outcome is `not-executed`.
+   */
   giveUp(why: string, sentCode: 'ABORTED' | 'DEADLINE_EXCEEDED', cause?: unknown): void {
     // If no quorum was reachable or the worker is halted, report that error, because it explains the missed deadline.
     const { mayTakeEffect } = this;
@@ -272,7 +275,7 @@ export class Call<T> {
 }
 
 export class Calls {
-  /** The ends of the linked list of open calls. Keeping them in a Set would cost more than all their other work. */
+  /** The ends of the linked list of open calls. A Set would cost more than all the other work for a call. */
   #first: Call<never> | null = null;
   #last: Call<never> | null = null;
   #cancelSweep: (() => void) | null = null;
@@ -335,7 +338,10 @@ export class Calls {
     this.#cancelSweep = null;
   }
 
-  /** Schedules the next deadline check. Answers that have arrived are processed first, so their calls do not expire. */
+  /**
+   * Schedules the next sweep, which rejects the calls that are past their deadline. After the timer, the sweep waits
+   * until the answers that have already arrived are processed, so that their calls do not expire.
+   */
   #sweepLater(): void {
     this.#cancelSweep = systemClock.setTimer(SWEEP_MILLIS, () => {
       // Read the clock now, not in the sweep. A callback may block the event loop before the sweep runs, and a call

@@ -153,7 +153,7 @@ export class Client implements LogService {
   readonly #backoff = new Backoff();
   /** The batchers that collect calls into frames. Calls with different deadlines and signals can share a frame. */
   readonly #commandFrames = this.#frameBatcher();
-  /** Synthetic load cannot share a frame with commands. */
+  /** Synthetic entries (see `proposeSynthetic`) cannot share a frame with commands, so they have their own batcher. */
   readonly #syntheticFrames = this.#frameBatcher();
   #closed = false;
 
@@ -326,7 +326,8 @@ export class Client implements LogService {
   }
 
   /**
-   * Sends the commands of `call` once. An error is passed to `failed`, and the caller decides whether to retry.
+   * Sends the commands of `call` once, for a worker that forwards its own proposals to the leader. An error is passed
+   * to `failed`, and that worker decides whether to retry.
    * @internal
    */
   passOn(call: Call<Proposed>, commands: EncodedCommands, failed: (error: unknown) => void): void {
@@ -377,6 +378,8 @@ export class Client implements LogService {
       const memory = framePool.take(frame.reduce((bytes, { commands }) => bytes + commands.bytes, PROPOSAL_HEAD_BYTES));
       const { commands } = frame[0]!;
       const build = proposalOf(frame, memory);
+      // The header of a frame is normally written in place, in front of each piece of an out-of-line value. If the
+      // value is "lent", a link may still be sending an earlier attempt from that memory, so the pieces are copied.
       const { outOfLineValue, isOutOfLineValueLent } = commands;
       const encode = (request: number) =>
         outOfLineValue === undefined
@@ -424,9 +427,10 @@ export class Client implements LogService {
   }
 
   /**
-   * Sends one request and returns its answer, or throws the worker's refusal. The calls in `frame` are marked as sent
-   * unless the worker answers that it has not executed them. After a refusal in WRONG_WORKER_CODES, the client switches
-   * to another worker.
+   * Sends one request and returns its answer, or throws the worker's refusal. After a refusal in WRONG_WORKER_CODES,
+   * the client switches to another worker.
+   * @param frame The calls that this request may cause to take effect. They are marked as `sent`. The mark is removed
+   * if the worker answers that it has not executed them.
    */
   async #exchange(
     connection: Connection,
@@ -511,11 +515,12 @@ function resultsOf(frame: readonly Outgoing[], results: Uint8Array): Uint8Array[
 const mismatch = (asked: string, answer: Answer): ScriptoriumError =>
   new ScriptoriumError('BAD_FRAME', `unexpected reply to ${asked}: ${answer.kind}`, { outcome: 'unknown' });
 
-/** While the client reads, it checks this often that its nearby worker is still ready. */
+/** How often a client that is making reads checks that the worker in its zone (`NearWorker`) is still ready. */
 const CHECK_MILLIS = 3000;
 /**
- * The pause between searches for a nearby worker doubles after each failed search, within these bounds. It starts short
- * because a new client soon learns of more workers. It grows because a zone may have no worker for a long time.
+ * The pause between searches for a worker in the client's zone doubles after each failed search, within these bounds.
+ * It starts short, because a new client knows few workers at first and soon discovers more. It grows because a zone may
+ * have no worker for a long time.
  */
 const FIRST_PAUSE_MILLIS = 100;
 const MAX_PAUSE_MILLIS = 30_000;

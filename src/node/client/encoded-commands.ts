@@ -34,8 +34,9 @@ export class EncodedCommands {
   #outOfLineMemory: Buffer[] | null = null;
 
   /**
-   * If `from` is a number, creates an empty instance with that initial capacity in bytes. If `from` is a buffer, wraps
-   * the `section` of another instance, which has `count` commands. No commands may be added in that case.
+   * @param from - Either the initial capacity in bytes of an empty instance, or a buffer with commands that are already
+   * encoded. Such a buffer is used without a copy, and no commands may be added to it.
+   * @param count - The number of commands in `from`, if that is a buffer.
    */
   constructor(from: number | Buffer, count = 0) {
     this.#isPooled = typeof from === 'number';

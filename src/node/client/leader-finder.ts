@@ -28,8 +28,8 @@ const DIAL_ROUND_TRIPS = 4;
 export interface LeaderFinderOptions extends Omit<ConnectionOptions, 'address' | 'toldOfWorkers' | keyof Access> {
   readonly access: Access;
   /**
-   * If true, the client learns the addresses of other workers. If false, it uses only the given addresses, and gives up
-   * on them sooner, so that the application can try newer addresses.
+   * If true, the client learns the addresses of other workers. If false, it uses only the given addresses. It then also
+   * has a shorter timeout for connecting, so that the application can soon try newer addresses.
    */
   readonly discover: boolean;
   /** Runs before each attempt to connect. If it rejects, the attempt fails with that error. */
@@ -122,9 +122,9 @@ export class LeaderFinder {
   }
 
   /**
-   * Chooses the error to report when no worker could be reached. A refusal, such as a wrong certificate or cluster, is
-   * final and ends the call. UNREACHABLE leads to a retry. So a refusal is reported as UNREACHABLE in these cases, in
-   * which it may be temporary:
+   * Chooses the error to report when no worker could be reached. A refusal to connect, such as for a wrong certificate
+   * or cluster, ends the call, whereas UNREACHABLE leads to a retry. So a refusal is reported as UNREACHABLE if it may
+   * be temporary:
    * - Only some addresses in the options have refused. Unrelated servers may have taken over those addresses.
    * - A certificate was refused, but this client has connected before. The certificates may be in the middle of a
    *   rotation.
@@ -156,8 +156,9 @@ export class LeaderFinder {
   }
 
   /**
-   * Call this when the worker on connection `from` does not lead. Returns true if the client switches to the `named`
-   * leader.
+   * Call this when the worker on the connection `from` has answered that it does not lead.
+   * @param named - The address of the leader according to that worker, or null if it knows of none.
+   * @returns True if the client switches to that leader.
    */
   moveOn(from: Connection, named: string | null): boolean {
     const leader = named === null ? null : hostAndPort(named);
@@ -229,8 +230,8 @@ export class LeaderFinder {
     connection.onClosed(() => {
       if (connection === this.#connected) {
         this.#lost(address);
-        // The worker may be healthy even though the connection ended. If it accepts a new one, stop avoiding the
-        // worker.
+        // `#lost` makes the client avoid this worker, which may well be healthy. So dial the worker again now. If it
+        // accepts the connection, it is no longer avoided.
         if (this.#target !== address) this.#standbys.dialNow(address);
       }
       this.#standbys.ended(connection);
@@ -498,7 +499,10 @@ class RelayFallback {
   #unreached: string | null = null;
   /** For each connection whose worker was asked to relay: to which leader, and when it was asked. */
   readonly #relays = new WeakMap<Connection, { readonly leader: string; readonly since: number }>();
-  /** For each connection: the times of the first and the last refusal in the current series of refusals. */
+  /**
+   * For each connection: when its worker first and last answered that it does not lead. A pause of REDIAL_MILLIS
+   * between two such refusals starts the count again.
+   */
   readonly #refusals = new WeakMap<Connection, { readonly first: number; readonly last: number }>();
 
   missed(leader: string): void {
@@ -506,8 +510,8 @@ class RelayFallback {
   }
 
   /**
-   * Records that `address` has answered. If the worker on connection `used` relays to a leader that no longer counts as
-   * unreachable, asks that worker to stop relaying.
+   * Records that `address` has answered. `used` is the connection that the client sends its requests on. If its worker
+   * is relaying them to a leader that no longer counts as unreachable, asks that worker to stop relaying.
    */
   reached(address: string, used: Connection | null): void {
     if (address === this.#unreached) this.#unreached = null;
@@ -534,9 +538,9 @@ class RelayFallback {
   }
 
   /**
-   * Records a refusal on this connection. Returns true if the connection goes through an intermediary, such as a load
-   * balancer, and has been refusing for REDIAL_MILLIS. A new connection to the same address may then reach another
-   * worker.
+   * Records that the worker on this connection has refused a request, because it does not lead. Returns true if the
+   * client should dial the same address again, to reach another worker. That is the case if the connection goes through
+   * an intermediary, such as a load balancer, and the worker has been refusing for REDIAL_MILLIS.
    */
   isDeadEnd(worker: Connection): boolean {
     if (!worker.isIndirect) return false;

@@ -1,11 +1,12 @@
 /**
- * Turns proposed commands into calls. A `Client` has a `Proposer`, and so does a worker that a program calls directly.
- * The owner supplies the function that sends a call.
+ * Turns proposed commands into calls. A call (calls.ts) is one request to the cluster, with a deadline and an answer.
+ * A `Client` has a `Proposer`, and so does a worker that a program calls directly. The owner of the proposer supplies
+ * the function that sends a call.
  *
  * Commands that are proposed one by one in the same tick are joined into one call. Each call gets a number in a session
  * (session.ts), so that it can be sent again after a lost answer without being applied twice (C01). A session is opened
  * by logging an empty entry, and calls wait until that entry is committed. The proposer opens a session for the first
- * call, and again whenever the current session has expired, has been idle too long, or has reached RENEW_AT_SPAN.
+ * call, and again whenever the current session has expired, has been idle too long, or spans too many calls.
  */
 import { systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
@@ -36,7 +37,7 @@ type Send = (call: Call<Proposed>, commands: EncodedCommands) => void;
  * What a proposer sends:
  * - `command`: ordinary commands, numbered in a session.
  * - `synthetic`: a benchmark's load, which needs no session.
- * - `unnumbered`: commands for a proposer in another thread, which numbers them in its `proposeFor`.
+ * - `unnumbered`: commands that are passed to a proposer in another thread, whose `proposeFor` numbers them.
  */
 type Kind = 'command' | 'synthetic' | 'unnumbered';
 
@@ -52,7 +53,8 @@ const NO_COMMAND: readonly Uint8Array[] = [new Uint8Array(0)];
 const MAX_IDLE_MILLIS = 600_000;
 /**
  * A new session is opened when `Session.span`, the number of calls since the oldest unanswered call, reaches this
- * value. The workers must keep an answer for each of those calls, and refuse calls beyond a higher limit of their own.
+ * value. The workers must remember the answer to each of those calls, so they refuse a session whose span is too large.
+ * This value is below their limit.
  */
 const RENEW_AT_SPAN = 150_000;
 /** The shortest deadline of the call that opens a session. */
@@ -195,7 +197,8 @@ export class Proposer {
     let deadlineMillis = MIN_OPENING_MILLIS;
     for (const { call } of this.#waiting) deadlineMillis = Math.max(deadlineMillis, call.remainingMillis);
     const opened = this.#calls.start<Proposed>({ deadlineMillis }, (opening) => {
-      opening.evenIfFull = true; // a waiting call may be the one that deletes data and so frees memory
+      // Open the session even if the leader's memory is full. A waiting call may be one that deletes data.
+      opening.evenIfFull = true;
       this.#opening = opening;
       for (const { call } of this.#waiting) call.waitFor(opening);
       // The session number 0 asks the workers to open a session. The entry's log index becomes the real number.
@@ -235,8 +238,8 @@ export class Proposer {
 }
 
 /**
- * Returns `proposed`, or throws SESSION_EXPIRED. This check must run in the thread that owns the session, so that this
- * thread replaces an expired session.
+ * Returns `proposed`, or throws SESSION_EXPIRED if the answer says so. `proposeFor` does not leave this check to the
+ * other thread, because the thread that owns the session must learn of the expiry in order to open a new session.
  */
 function unlessExpired(proposed: Proposed): Proposed {
   firstIndexOf(proposed);

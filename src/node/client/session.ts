@@ -20,7 +20,10 @@ export class Session {
   /** When the last call began, in milliseconds of the client's clock. */
   usedAt: number;
 
-  /** `number` is the log index of the entry that opened the session, and `key` is the random number in that entry. */
+  /**
+   * @param number The session's id, which is the log index of the entry that opened the session.
+   * @param key The random number in that entry. It tells apart sessions that have the same id in two clusters.
+   */
   constructor(number: number, key: number, now: number) {
     this.#header = { session: number, key, sequence: 1, firstOpen: 1, count: 1 };
     this.usedAt = now;

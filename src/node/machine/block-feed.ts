@@ -5,9 +5,15 @@
  */
 import { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 
-/** How many blocks are sent before the state machine's thread asks for them. This smooths out bursts on both sides. */
+/**
+ * How many blocks may be sent beyond those that the state machine's thread has asked for. This smooths out bursts on
+ * both sides.
+ */
 export const BLOCKS_AHEAD = 16;
-/** A block is transferred without a copy if its buffer has at most this many other bytes, such as a frame's header. */
+/**
+ * Transferring a block to another thread avoids a copy, but gives away the block's whole ArrayBuffer. So a block is
+ * transferred only if its ArrayBuffer has at most this many other bytes, such as a frame's header.
+ */
 const MAX_OTHER_BYTES = 512;
 
 /** The receiving end of the feed, which is sent to the state machine's thread. */
@@ -52,8 +58,8 @@ export class BlockFeed {
 
   /**
    * Sends all blocks, starting when the state machine's thread asks for the first block. A block that takes up nearly
-   * all of its ArrayBuffer is transferred, which leaves it empty for the caller. Other blocks are copied. Rejects if
-   * reading `blocks` fails.
+   * all of its ArrayBuffer is transferred, so the caller can no longer use that block. Other blocks are copied. Rejects
+   * if reading `blocks` fails.
    */
   async send(blocks: AsyncIterable<Uint8Array>): Promise<void> {
     while (this.#asked === 0 && !this.#isClosed) await this.#change();

@@ -70,16 +70,17 @@ async function bundleSource(entry: string, onPath?: (path: string) => void): Pro
     const runtime = await runtimeOf(built);
     if (runtime === null) return { hash: hashOf(built.text), ...built, packages: [...packages.values()] };
     if (!hasExports) throw wrongPlace(entry, `${entry} does not export its state machine`);
-    // The bundle uses the runtime of `defineMachine`, so this is a typed machine. Its libraries must not read the
-    // environment by importing `node:process`. If any file has that import, bundle again with a plugin that redirects
-    // the import.
+    // The bundle uses the runtime of `defineMachine`, so this is a typed machine. Its libraries must see an empty
+    // `process.env`, which `unmarkHostGlobals` arranges below, but only for the global `process`. So if any file
+    // imports `node:process`, bundle again with a plugin that redirects that import to the global.
     const importsProcess = imports.some(({ specifier }) => PROCESS_MODULE.test(specifier));
     const joined = importsProcess ? await joinFiles(esbuild, entry, [PROCESS_AS_GLOBAL, ...plugins]) : built;
     // esbuild keeps some line breaks and comments of the source, so reformatting the source would change the hash. To
-    // prevent that, the text is printed without white space, and then again in a uniform layout.
+    // prevent that, the text is printed without white space (`dense`), and then again in a uniform layout. The first
+    // print also marks each use of a global such as `process` for `checkHostAccess`, and the second removes the marks.
     //
-    // Only typed machines are normalized in this way. Normalizing byte-level machines would change the hashes that
-    // existing logs have recorded, and a machine without snapshots cannot be upgraded to code with another hash.
+    // Byte-level machines are not reprinted, because their hashes would then differ from those that existing logs have
+    // recorded. Moving to another hash takes a code upgrade, which a machine without snapshots cannot have.
     const dense = await printAgain(esbuild, joined.text, joined.map, {
       minifyWhitespace: true,
       define: MARK_HOST_GLOBALS,
@@ -155,7 +156,7 @@ const SETTINGS = {
   ignoreAnnotations: true,
   loader: { '.wasm': 'binary' },
   banner: { js: `const require = globalThis.${HOST_REQUIRE};` },
-  // The hash does not cover other files in the module's directory. A fake location keeps the module from reading them.
+  // A fake location keeps the module from finding and reading the files beside it, which the hash does not cover.
   define: {
     'import.meta.url': JSON.stringify(`file://${NOWHERE}/module.js`),
     'import.meta.filename': JSON.stringify(`${NOWHERE}/module.js`),

@@ -54,20 +54,24 @@ export type Program = Bundle | { readonly module: string };
  * because bundles include them. An entry point such as `scriptorium/machine` exports its runtime as `MACHINE_RUNTIME`.
  */
 export interface MachineRuntime {
-  /** Whether the bundle `text`, which imports the runtime's entry point, really runs on this runtime. */
+  /** Whether the bundle `text` really runs on this runtime, rather than merely importing the runtime's entry point. */
   recognizes(text: string): boolean;
   /** Returns the text with the runtime's version added, so that the bundle's hash covers that version. */
   seal(text: string): string;
-  /** Returns the text `sealed` as each earlier, still supported version of the runtime would have sealed it. */
+  /**
+   * Returns the texts that the bundle `sealed` would have if earlier versions of the runtime had sealed it, one for
+   * each version that is still supported. Their hashes let a worker recognize its own source code under an older seal.
+   */
   earlierSeals(sealed: string): string[];
   /** Calls `evaluate`, which runs a bundle's top level. Rejects if an unsupported version has sealed the bundle. */
   load<Module>(text: string, evaluate: () => Promise<Module>): Promise<Module>;
   /** A query that throws if the code cannot work with the state. A deploy pauses writes and runs it on a copy. */
   readonly dryRunQuery: Uint8Array;
   /**
-   * Returns probes for the dry run of a deploy. A probe is a query that succeeds with the old code, and runs a handler
-   * without changing the state. Some probes repeat the `recent` calls; if `recent` is null, those are left out.
-   * `read` runs a query on a copy of the state that has the old code.
+   * Returns probes for the dry run of a deploy. A probe is a query that runs one handler without changing the state.
+   * Only probes that succeed with the old code are returned.
+   * @param recent - Calls from shortly before the deploy, which some probes repeat. If null, those probes are left out.
+   * @param read - Runs a query on a copy of the state that has the old code.
    */
   probesFor(recent: RecentCalls | null, read: (query: Uint8Array) => Promise<Uint8Array>): Promise<Uint8Array[]>;
   /** Decodes the outcome of each call in `request`, which is a command or a probe, from the machine's `answer`. */
@@ -110,7 +114,8 @@ export const hashOf = (text: string): string => createHash('sha256').update(text
  */
 export function withSettings({ settings: _, ...code }: Omit<Bundle, 'hash'>, settings: string | undefined): Bundle {
   if (settings === undefined) return { ...code, hash: hashOf(code.text) };
-  // No two inputs give the same hashed text: JSON has no zero byte, and no module begins with JSON and a zero byte.
+  // The zero byte is an unambiguous separator, because JSON contains none. Nor can this text equal that of a bundle
+  // without settings, because no valid module begins with JSON followed by a zero byte.
   return { ...code, settings, hash: hashOf(`${settings}\0${code.text}`) };
 }
 

@@ -31,9 +31,8 @@ export interface CodeChange {
 export interface StateMachine {
   /**
    * The identity of the state machine, such as `counter`; the name of the file does not matter. The cluster refuses a
-   * worker whose state machine has a different name, and code with a different name never takes over the state. The
-   * state of an unnamed state machine can be taken over by any code whose `restore` accepts it. A deploy can give
-   * such a state machine a name.
+   * worker whose state machine has a different name, and refuses a code upgrade to a different name. An unnamed state
+   * machine can be upgraded to any code whose `restore` accepts its snapshot. The new code may have a name.
    */
   readonly name?: string;
   /**
@@ -89,8 +88,8 @@ export interface StateMachine {
   /**
    * Called when the cluster was restored from a backup or recovered from surviving disks, before any command of the new
    * cluster. The newest entries of the old cluster may be lost, and clients may still have ids that those entries
-   * created. The old cluster never used `context.index`, so new ids derived from it are unique. This method must not
-   * throw.
+   * created. To avoid handing out such an id again, derive new ids from `context.index`: the old cluster never used
+   * this index. This method must not throw.
    */
   clusterRestored?(mark: RestoreMark, context: EntryContext): void;
   /** Called instead of `apply` for a command that an operator skips with `scriptorium skip`. It must not throw. */

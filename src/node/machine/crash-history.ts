@@ -47,7 +47,7 @@ export class CrashHistory {
     return this.#lastAt;
   }
 
-  /** Resets the count of crashes. Call this once the worker is set to stop before the poison entry, or to skip it. */
+  /** Resets the count of crashes. Call this when the next thread will not apply the entry that caused them. */
   forgive(): void {
     this.#crashesWithoutProgress = 0;
   }

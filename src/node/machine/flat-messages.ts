@@ -18,8 +18,8 @@ const FIRST_SECTION = 4;
 const NONE = -1;
 
 /**
- * Encodes batches as a task. The commands are copied, because the log still needs its own buffers. The buffer of the
- * task is never reused, so the bytes of a command cannot change while a state machine holds them.
+ * Encodes batches as a task. The commands are copied into a new buffer, because a transfer would take the log's own
+ * buffers away from it. The new buffer is never reused, so a command cannot change while a state machine holds it.
  */
 export function flattenApply(run: number, batches: readonly MachineBatch[]): FlatTask {
   let size = 0;
@@ -42,7 +42,10 @@ export function flattenApply(run: number, batches: readonly MachineBatch[]): Fla
   return flat;
 }
 
-/** Encodes queries as a task. They are copied into one buffer, since cloning a view would copy its entire buffer. */
+/**
+ * Encodes queries as a task. They are copied into one buffer, because a query may be a view of a much larger buffer,
+ * all of which structured cloning would copy.
+ */
 export function flattenRead({ run, minimumIndex, queries }: ReadTask): FlatTask {
   let size = 0;
   for (const query of queries) size += query.length;

@@ -113,7 +113,10 @@ export interface MachineHostOptions extends MachineOptions, Pick<MachineThreadOp
   readonly library?: CodeLibrary;
   /** Names of the worker's services. A machine that requires another service is refused. Omit to skip that check. */
   readonly services?: readonly string[];
-  /** For a dry run: the code upgrade under test, which replays the log with new code. It is not in the log yet. */
+  /**
+   * Set for the dry run of a code upgrade that rebuilds the state by replaying the log. The host then applies the
+   * entries with the upgrade's new code in place of its old code, although the upgrade is not in the log yet.
+   */
   readonly standIn?: StandIn | undefined;
   /** Called with a sample of the errors that the state machine's `apply` and `read` throw, for logging. */
   threw?(error: ThrownError): void;
@@ -154,7 +157,10 @@ export class MachineHost {
   requiredServices: readonly string[] = [];
   /** The settings of the loaded state machine, as the user gave them. */
   settings: MachineSettings = {};
-  /** `applied` gets the state machine's report after each `apply`. `changed` is called after a change of code. */
+  /**
+   * After each `apply`, `applied` gets the result of the state machine's `report` method, which is meant for its
+   * services. `changed` is called after other code has been loaded.
+   */
   observer: { applied(reports: Reports): void; changed(): void } | null = null;
   /** Called with the state hashes that were computed during a call of `apply`, before that call resolves. */
   onStateHashes: ((stateHashes: readonly StateHash[]) => void) | null = null;
@@ -163,8 +169,8 @@ export class MachineHost {
   /** Tracks which code the log prescribes. Null until the thread has loaded the module. */
   #code: RunningCode | null = null;
   /**
-   * The code that the thread has loaded. Usually this is `code`. It differs while the log is replayed for an upgrade,
-   * where the new code stands in for the old code that the log names (`StandIn`).
+   * The code that the thread has loaded. Usually this equals the getter `code`, which is the code that the log names.
+   * The two differ while an upgrade rebuilds the state by replaying old entries with its new code (`StandIn`).
    */
   #loaded: MachineCode;
   /** The last log index that was sent to the thread. The thread may not have applied it yet. */
@@ -364,14 +370,17 @@ export class MachineHost {
   }
 
   /**
-   * Carries out the code upgrade in the log entry `index`: loads the new code, which takes over the state. Does nothing
-   * if the upgrade is outdated, which means that another upgrade has already replaced `command.from`. `apply` must not
-   * be called until this call has ended, but `read` may.
-   * @param position - The point in the log for which to choose the code. It is `index`, except before a restore, where
-   * it is the snapshot's index. If a later upgrade replays the log, its code is loaded in place of `command.to`.
+   * Carries out the code upgrade in the log entry `index`: loads the new code, and passes the current state to it. Does
+   * nothing if the upgrade is outdated, which means that another upgrade has already replaced `command.from`. `apply`
+   * must not be called until this call has ended, but `read` may.
+   *
+   * An upgrade with `replays` does not pass the state on. Instead, a new host must rebuild the state by replaying the
+   * log with the new code. So this call records the upgrade in `library.standIns`, and rejects. When the new host
+   * reaches an earlier entry that names the old code, it loads the new code in its place.
+   * @param position - The log index for which to choose the code: only recorded upgrades after this index can replace
+   * `command.to`. A caller that is about to restore a snapshot passes the snapshot's index.
    * @throws CODE_MISSING if the code cannot be found or loaded here, or the log is for another state machine.
-   * STATE_MACHINE_FAILED if the new code fails to take over the state, which ends the thread. Also STATE_MACHINE_FAILED
-   * if the upgrade requires a replay; a new host must then rebuild the state from the log with the new code.
+   * STATE_MACHINE_FAILED if the upgrade requires a replay, or if passing the state on fails, which ends the thread.
    */
   async upgradeCode(command: CodeUpgrade, index: number, position = index): Promise<void> {
     if (!this.#runningCode.obeys(command, index)) return;
@@ -386,8 +395,9 @@ export class MachineHost {
   }
 
   /**
-   * Hands the state to a new instance of `code`, even if the same code already runs. With `isFirst`, the new instance
-   * starts from its own initial state instead. Rejects with CODE_MISSING or STATE_MACHINE_FAILED.
+   * Loads a new instance of `code` and passes the current state to it, even if the same code already runs. Rejects with
+   * CODE_MISSING or STATE_MACHINE_FAILED.
+   * @param isFirst - True if no command has been applied yet. The new instance then keeps its own initial state.
    */
   async replace(code: MachineCode, index: number, isFirst = false): Promise<void> {
     const program = await this.library.programOf(code);
@@ -408,7 +418,10 @@ export class MachineHost {
     this.observer?.changed();
   }
 
-  /** Requests a report for `observer.applied` without applying an entry. Errors are ignored; `onCrash` sees a crash. */
+  /**
+   * Requests a report for `observer.applied` without applying an entry. Errors are ignored, because the `onCrash`
+   * listeners already learn of a crash.
+   */
   requestReport(): void {
     if (this.#pending.some(({ task }) => task.kind === 'report')) return;
     this.#run({ kind: 'report', run: this.#nextRun++ }).catch(() => {});
@@ -478,7 +491,10 @@ export class MachineHost {
     );
   }
 
-  /** Sends a task to the thread, and resolves with its outcome. If `flat` is given, that encoding is sent instead. */
+  /**
+   * Sends a task to the thread, and resolves with its outcome. If `flat` is given, it is the same task in encoded form
+   * (flat-messages.ts), and is sent in place of `task`.
+   */
   #run(task: Run['task'], transfer: (ArrayBuffer | MessagePort)[] = [], flat?: FlatTask): Promise<unknown> {
     const refusal = this.#refusal;
     if (refusal !== null) return Promise.reject(refusal);
@@ -506,7 +522,8 @@ export class MachineHost {
     if (position < 0) return; // the host was closed
     const { task, resolve } = (position === 0 ? this.#pending.shift() : this.#pending.splice(position, 1)[0]) as Run;
     this.#progress();
-    // The report is delivered synchronously. Through a promise, it could arrive after the next reply's newer report.
+    // Deliver the report synchronously. If it went through the promise, the observer could get the next reply's report
+    // first, and this older report last.
     if (task.kind === 'report' && 'outcome' in reply) this.observer?.applied(reply.outcome as Reports);
     if (!Array.isArray(reply)) resolve(reply.outcome);
     else if (task.kind === 'apply') resolve(this.#applied(task.lastIndex, reply));
@@ -573,7 +590,7 @@ export class MachineHost {
     const error = new ScriptoriumError('STATE_MACHINE_FAILED', message, { cause });
     this.#crash = error;
     this.#close(error);
-    void this.#thread.stop(); // the thread pool replaces a dead thread, and would keep the replacement running
+    void this.#thread.stop(); // otherwise the thread pool would start a replacement thread and keep it running
     for (const listener of this.#crashListeners) listener(error);
   }
 

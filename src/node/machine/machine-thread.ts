@@ -1,7 +1,8 @@
 /**
  * Starts and stops the state machine's thread for `MachineHost`. The thread belongs to a pool (piscina) of size one.
  * The pool silently replaces a dead thread, but the state is then lost, so this class reports each death. The pool runs
- * a single job, which hands the thread a message port. All tasks for the state machine go through that port, in order.
+ * only one job, which hands the thread a message port. All tasks for the state machine then go through that port, in
+ * order, and not through the pool.
  */
 import { MessageChannel, type MessagePort, type ResourceLimits, receiveMessageOnPort } from 'node:worker_threads';
 import { Piscina } from 'piscina';
@@ -12,7 +13,8 @@ import type { MemoryGauge } from './memory/memory-gauge.ts';
 import type { Reply, Task } from './tasks.ts';
 
 /**
- * The size of V8's young generation. Node's default of 48 MiB causes pauses of up to 40 ms with values of a few KiB.
+ * The size of V8's young generation. It is smaller than Node's default of 48 MiB, with which a garbage collection takes
+ * up to 40 ms if the state's values have a few KiB each.
  */
 const YOUNG_GENERATION_MEBIBYTES = 12;
 
@@ -104,7 +106,10 @@ export class MachineThread {
     copies.delete(this);
   }
 
-  /** Adds listeners that save why a thread died. They must run before the pool's own, which trigger the report. */
+  /**
+   * Adds listeners that save in `#cause` why a thread died. They are prepended, because the pool's own listeners emit
+   * 'workerDestroy', whose handler passes `#cause` to `died`.
+   */
   #watch(): void {
     for (const thread of this.#pool.threads) {
       thread.prependListener('error', (error) => {

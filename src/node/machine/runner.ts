@@ -60,13 +60,14 @@ export class Runner {
   #appliedIndex = 0;
   /** The CRC32 of all results so far (`StateHash.results`). It is stored in snapshots. */
   #checksum = 0;
-  /** The offset in `#results` up to which the results are already included in the checksum. */
+  /** The offset in `#results` up to which the results are already included in `#checksum`. */
   #summed = 0;
   /** The leader's major version of Node.js, as last recorded in the log; 0 if none. It is stored in snapshots. */
   nodeMajor = 0;
   /**
-   * No entry after this index was a command or marked the end of a restore of the cluster. It is stored in snapshots,
-   * but only once `nodeMajor` is set.
+   * No entry after this index is a command, or the entry that ends a restore of the cluster. A reader of commands can
+   * therefore skip the entries between this index and the end of a snapshot. Snapshots store this index only once
+   * `nodeMajor` is set.
    */
   lastCommandIndex = 0;
 
@@ -119,9 +120,9 @@ export class Runner {
   }
 
   /**
-   * Records the version of Node.js from a log entry. The first such entry also resets the checksum, so that all workers
-   * agree on it. Older releases, which did not log the version, computed the checksum differently, and some workers may
-   * have restored their checksum from a snapshot of such a release.
+   * Records the version of Node.js from a log entry. The first such entry also resets the checksum, for this reason:
+   * older releases of scriptorium, which logged no version, computed the checksum differently. A worker that restored a
+   * snapshot of such a release would otherwise disagree with a worker that replayed the log.
    */
   #recordNodeVersion(nodeMajor: number): void {
     if (this.nodeMajor === 0) {
@@ -206,8 +207,9 @@ export class Runner {
   }
 
   /**
-   * Hands the state to a new state machine through a snapshot. `isFirst` means that no command has been applied yet, so
-   * the new machine keeps its initial state. If either machine throws, this rethrows, and the old machine stays in use.
+   * Replaces the state machine with `machine`, which restores a snapshot of the old one. If either machine throws, this
+   * rethrows, and the old machine stays in use.
+   * @param isFirst - True if no command has been applied yet. `machine` then starts from its own initial state.
    */
   upgradeCode(machine: BuiltInStateMachine, isFirst = false, change?: CodeChange): void {
     if (!isFirst && this.#appliedIndex > 0) {
@@ -220,7 +222,7 @@ export class Runner {
     this.#machine = machine;
   }
 
-  /** Returns the machine's digest, or a fixed text if `digest` throws: error messages may differ between workers. */
+  /** Returns the machine's digest. If `digest` throws, returns a fixed text, as errors may differ between workers. */
   #digest(): string {
     try {
       return String(this.#machine.digest?.()).slice(0, MAX_DIGEST_CHARACTERS);
@@ -268,8 +270,8 @@ export class Runner {
   }
 
   /**
-   * Decides whether to apply a call. A header with session 0 requests a new session. The index of its entry becomes the
-   * session's id, and the client receives it as `firstIndex`.
+   * Decides whether to apply a call. A header with session 0 is no call, but a request to open a session. The index of
+   * its entry becomes the session's id, and the client receives that id as `firstIndex`.
    */
   #begin(header: SessionHeader, index: number): Verdict {
     if (header.session > 0) return this.#sessions.begin(header);

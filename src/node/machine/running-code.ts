@@ -2,11 +2,12 @@
  * Tracks which code runs the state machine, and decides which code upgrades in the log take effect. The decision
  * depends only on the log, so all workers make the same decision.
  *
- * A worker must not apply a log that is for another state machine. A machine's identity is its `name`. The log stores a
- * file name beside the hash of each bundle, but that is only a label: the same machine is `seats.ts` under tsx and
- * `seats.js` once compiled. So a worker loads the bundle that the log refers to, and compares the `name` in that bundle
- * with the name of its own machine. Engines and built-in state machines have no bundle. For them, the log stores the
- * machine's name in place of the file name.
+ * A worker must not apply a log that is for another state machine. So a log begins with a naming command: a special
+ * code upgrade that says which machine the log is for. Machines are compared by their `name`, which is found in one of
+ * two ways:
+ * - For a bundled machine, the log has the bundle's hash and a file name. The file name is only a label: the same
+ *   machine is `seats.ts` under tsx and `seats.js` once compiled. So the worker loads the bundle, and reads its `name`.
+ * - Engines and built-in state machines have no bundle. The log has their name in place of the file name.
  */
 
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -59,15 +60,17 @@ export class RunningCode {
   }
 
   /**
-   * Returns true if the code upgrade in the entry `index` must be carried out. Returns false if it changes no code, as
-   * when a competing upgrade came first. Throws CODE_MISSING if the log is for another state machine than the worker's.
+   * Returns true if the code upgrade in the entry `index` must be carried out. Returns false if it has no effect, for
+   * example because an earlier upgrade has already replaced the code that this one upgrades from. Throws CODE_MISSING
+   * if the log is for another state machine than the worker's.
    */
   obeys(codeUpgrade: CodeUpgrade, index: number): boolean {
     const { from, to } = codeUpgrade;
     if (isNamingCommand(codeUpgrade)) {
-      // A naming command records which machine the log is for. A new leader may write a second one, which is ignored.
+      // Only the first naming command counts. A new leader may write a second one.
       if (this.isNamed) return false;
       this.#checkName(to);
+      // With ANY_HASH, the command gives only a name. With a real hash, it also selects the code, like any upgrade.
       this.#isNamed = to.hash === ANY_HASH;
       return !this.#isNamed;
     }

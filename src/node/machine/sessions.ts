@@ -14,9 +14,10 @@ import type { PieceReader } from './snapshot-format.ts';
 /** Maximum number of sessions. */
 export const MAX_SESSIONS = 65_536;
 /**
- * Maximum memory of the table, not counting results. Beyond this limit or MAX_SESSIONS, the least recently used session
- * is forgotten. Every version of a state machine must forget the same sessions. That is why results are not counted:
- * their sizes may differ between versions.
+ * Maximum memory of the table. Beyond this limit or MAX_SESSIONS, the least recently used session is forgotten.
+ *
+ * The results of commands do not count, because their sizes may differ between versions of a state machine. If they
+ * counted, two versions could forget different sessions while they apply the same log.
  */
 const MAX_TABLE_BYTES = 64 * 1024 * 1024;
 /** The estimated memory of an answer without its results. */
@@ -55,7 +56,7 @@ interface Session {
   readonly key: number;
   /** The lowest call number that the client still waits for. Answers to earlier calls are no longer needed. */
   firstOpen: number;
-  /** The answer to call `base + i` is at position i. It is an array because a Map costs more than a small command. */
+  /** The answer to call `base + i` is at position i. A Map would take more time than applying a small command does. */
   answers: (KeptAnswer | undefined)[];
   base: number;
 }
@@ -111,7 +112,8 @@ export class Sessions {
     if (session === undefined) return;
     let kept: Uint8Array | null = null;
     if (end - start <= MAX_KEPT_ANSWER_BYTES) kept = this.#keep(results, start, end);
-    // The commands of one call may come from different callers, so keep each result that is small enough on its own.
+    // The results are too large in total. But the commands of one call may come from different callers, so drop only
+    // the results that are too large on their own.
     else if (count > 1)
       kept = this.#keep(withoutLargeResults(results.subarray(start, end), count, MAX_KEPT_ANSWER_BYTES));
     this.#add(session, sequence - session.base, { firstIndex, count, results: kept });
@@ -170,7 +172,8 @@ export class Sessions {
     const last = this.#lastKept;
     let equal = end - start === last.length && last.length <= MAX_SHARED_BYTES;
     for (let at = 0; equal && at < last.length; at++) equal = results[start + at] === last[at];
-    if (!equal) this.#lastKept = new Uint8Array(results.subarray(start, end)); // a Buffer would retain an 8 KiB pool
+    // Copy into a plain Uint8Array. A small Buffer would keep Node's whole 8 KiB pool alive.
+    if (!equal) this.#lastKept = new Uint8Array(results.subarray(start, end));
     return this.#lastKept;
   }
 

@@ -3,8 +3,8 @@
  * state machine's `snapshot` method yields.
  *
  * The format is a `u8` version, then each piece as a `u32` length (little-endian) and its bytes, then END in place of a
- * length. These bytes are cut into blocks of BLOCK_BYTES; the last block is shorter. Each block ends with the CRC32 of
- * all data up to that point, so that missing, reordered and damaged blocks are noticed.
+ * length. These bytes are cut into blocks of BLOCK_BYTES; the last block is shorter. Each block ends with a running
+ * CRC32 of its own data and the data of all earlier blocks, so that missing, reordered and damaged blocks are noticed.
  */
 import { types } from 'node:util';
 import { crc32 } from 'node:zlib';

@@ -1,7 +1,7 @@
 /**
  * The messages between `MachineHost`, in the worker's thread, and the state machine's thread. The host sends tasks, and
- * the thread sends one reply to each. Every task has a number `run`, counted from 1, which identifies the task in its
- * reply and after a crash. Buffers in these messages are transferred to the other thread, not copied.
+ * the thread sends one reply to each. The field `run` is the task's number, counted from 1, which identifies the task
+ * in its reply and after a crash. Buffers in these messages are transferred to the other thread, not copied.
  */
 import type { Batch, Configuration, MachineCode, RestoreMark } from '../../core/types.ts';
 import { batchSection } from '../../wire/batch/batch.ts';
@@ -22,11 +22,17 @@ export interface MachineBatch {
   readonly wantsResults: boolean;
   /** The indexes of poison entries that an operator has told the cluster to skip. Their result is an error. */
   readonly skipped?: readonly number[] | undefined;
-  /** The id of the data blob that this batch opens for out-of-line values. 0 closes the open data blob, if any. */
+  /**
+   * If this batch opens a data blob for out-of-line values, the id of that data blob. It is 0 for a no-op, which closes
+   * the open data blob, if any.
+   */
   readonly opens?: number | undefined;
-  /** Set if this batch ends a restore or a recovery. */
+  /** Set if this batch marks where a restore or a recovery started this cluster from an old cluster's history. */
   readonly restored?: RestoreMark | undefined;
-  /** The leader's major version of Node.js, if this batch records it. A state hash is computed after such a batch. */
+  /**
+   * The leader's major version of Node.js, which a mark or a naming command records. The thread computes a state hash
+   * after every batch that has this field.
+   */
   readonly nodeMajor?: number | undefined;
   /** Set if this batch holds the state hash of an engine, such as Redis. */
   readonly engineHashes?: Uint8Array | undefined;
@@ -69,7 +75,7 @@ export interface LoadTask {
   /** URL of the module that the worker was started with. */
   readonly home: string;
   /**
-   * The names of the worker's services. If undefined, the machine's `requiredServices` are not checked against them.
+   * The names of the worker's services, which must include the machine's `requiredServices`. Undefined skips the check.
    */
   readonly services: readonly string[] | undefined;
   /** True for a temporary second copy of the state, which serves no clients. */
@@ -78,7 +84,7 @@ export interface LoadTask {
   readonly isBackground: boolean;
   /** Shared memory where the thread records which command or query it is working on. */
   readonly crashLocation: SharedArrayBuffer;
-  /** Shared memory where the thread shows how much memory the state needs. */
+  /** Shared memory where the thread publishes how much memory the state needs (`MemoryGauge`). */
   readonly gauge: SharedArrayBuffer;
 }
 
@@ -130,7 +136,7 @@ export interface CodeUpgradeTask {
   readonly name: string | null;
 }
 
-/** Asks for a garbage collection, after which the thread shows how much memory the state needs now. */
+/** Asks for a garbage collection, after which the thread updates its `gauge` with the memory that the state needs. */
 interface CollectTask {
   readonly kind: 'collect';
   readonly run: number;
@@ -207,8 +213,8 @@ export interface ReadOutcome {
 export type SnapshotOutcome = { readonly block: Uint8Array<ArrayBuffer> | null } | { readonly failure: string };
 
 /**
- * The query with which the worker verifies snapshots. It is empty because many state machines answer an empty query
- * with a summary of their state. Other state machines throw an error. The host recognizes this query by its object
- * identity, and does not log such an error.
+ * A query with which the worker verifies snapshots, by comparing the answers of the original and the restored state.
+ * Many state machines answer an empty query with a summary of their state. Others throw an error, which the host does
+ * not log. The host recognizes this query by its object identity.
  */
 export const EMPTY_QUERY = new Uint8Array(0);

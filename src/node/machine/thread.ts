@@ -43,12 +43,15 @@ let runner: Runner | null = null;
 let crashLocation = new CrashLocation();
 let meter: MemoryMeter | null = null;
 let gauge = new MemoryGauge();
-/** The snapshot that was begun most recently. Applying an entry or loading code ends it, and resets this to null. */
+/**
+ * The snapshot in progress. The host asks for each block with a task of its own, and `firstRun` is the number of the
+ * first such task. Applying an entry or loading code ends the snapshot, and resets this to null.
+ */
 let snapshot: { readonly firstRun: number; readonly blocks: Generator<Uint8Array<ArrayBuffer>, void> } | null = null;
 
 /**
- * The entry point of the thread, and the only task that its thread pool (machine-thread.ts) runs. `serve` blocks the
- * thread while it waits for messages, so it is started only after this function has returned.
+ * The entry point of the thread, and the only function that its thread pool (machine-thread.ts) calls. `serve` blocks
+ * the thread while it waits for messages, so it is started only after this function has returned.
  */
 export default function connect(mailbox: Mailbox): void {
   setImmediate(() => serve(mailbox).catch((error: unknown) => fail(mailbox.port, error)));
@@ -101,7 +104,7 @@ function postResults(port: MessagePort, results: FlatResults): void {
   try {
     port.postMessage(results, [results[0]]);
   } catch (error) {
-    results[3] = textOf(error); // the state machine's report cannot be cloned
+    results[3] = textOf(error); // the state machine's report cannot be cloned, so send the error in its place
     port.postMessage(results, [results[0]]);
   }
 }

@@ -6,8 +6,9 @@ import { codeOfThrown, type ThrownCode } from '../../wire/thrown-error.ts';
 import { MAX_ERROR_CHARACTERS, textOf } from './result-writer.ts';
 
 /**
- * Mapping a stack to its sources is slow, so only one error of each kind is recorded in each span of this length. Spans
- * are measured in log time, that is, by the timestamps of the batches.
+ * Finding the source location of an error is slow, so time is divided into spans of this length, and only one error of
+ * each kind is recorded per span. The time is taken from the timestamps of the log's batches. Errors are of one kind if
+ * they have the same `name` and `code`, and come both from commands or both from queries.
  */
 const SPAN_MILLIS = 60_000;
 /**
@@ -44,8 +45,8 @@ export class ThrownErrors {
   }
 
   /**
-   * Records an error, unless an error of the same kind was recorded in this span. The kind consists of name and code,
-   * so that a frequent, intended error does not hide a rare bug.
+   * Records an error, unless an error of the same kind was recorded in this span. Each kind is sampled separately, so
+   * that a frequent, intended error does not hide a rare bug.
    */
   note(thrown: unknown, index: number | null): void {
     try {

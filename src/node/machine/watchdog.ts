@@ -11,7 +11,11 @@ export class Watchdog {
   #isSet = true;
   #hasProgressed = false;
 
-  /** `place` identifies the running command. `expired` is called if the same command runs for `deadlineMillis`. */
+  /**
+   * @param deadlineMillis How long the state machine may go without progress.
+   * @param place Returns a text that identifies the running command. A change of that text counts as progress.
+   * @param expired Called when the deadline has passed without progress.
+   */
   constructor(deadlineMillis: number, place: () => string, expired: () => void) {
     let before = '';
     this.#timer = setTimeout(() => {

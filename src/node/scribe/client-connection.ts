@@ -18,7 +18,7 @@ import type { RangeReceiver } from './blobs/range-reads.ts';
 import type { BlobService } from './blobs/service.ts';
 
 /**
- * Requests that need the disk are refused while more than this many bytes wait to be sent on the link. Their answers
+ * Requests that need the disk are refused while more than this many bytes wait to be sent on the link. Further answers
  * could overflow the send queue, which would close the link.
  */
 const MAX_ANSWERS_BYTES = MAX_BLOCK_REQUESTS * SNAPSHOT_BLOCK_BYTES;

@@ -15,8 +15,8 @@ const TIMEOUT_MILLIS = 1000;
 export class DiskTimer {
   readonly #path: string;
   /**
-   * The running series of writes, or null. Concurrent calls of `measure` share one series. On a hanging disk, each
-   * further series would block another thread of Node's thread pool.
+   * The running series of writes, or null. Concurrent calls of `measure` share one series. Otherwise, on a hanging
+   * disk, each call would block one more thread of Node's thread pool.
    */
   #work: Promise<void> | null = null;
   /** The duration of each finished write of the series. */

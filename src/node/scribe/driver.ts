@@ -5,7 +5,8 @@
  *
  * While the scribe only follows a leader, the driver lends the leader's link to the fast path: a native thread that
  * stores and acknowledges appends without JavaScript. Such a loan is called a grant. Before each event, the driver
- * revokes the grant and tells the core what the fast path has done. So the two never write to the log at the same time.
+ * revokes the grant and tells the core what the fast path has done. So the driver and the fast path never write to the
+ * log at the same time.
  *
  * If a write fails, the driver stops permanently, so that the scribe never acknowledges data that may be lost (R30).
  * The exception is a shortage of disk space or file descriptors, after which space-queue.ts retries the write.
@@ -38,8 +39,8 @@ const SHORTAGES: readonly string[] = ['NO_SPACE', 'RESOURCE_EXHAUSTED'];
 const REFUSED_REPAIR: ReadonlySet<string> = new Set(['BAD_OPTION', 'BAD_BATCH', 'OVERLOADED', ...SHORTAGES]);
 
 /**
- * A grant expires after the leader's election timeout, so that a scribe whose event loop hangs stops answering. The
- * driver renews the grant this many times within each timeout.
+ * The driver renews a grant this many times per election timeout of the leader. A grant that is not renewed expires
+ * after that timeout. Otherwise the fast path would keep answering for a scribe whose event loop hangs.
  */
 const RENEWALS_IN_TIMEOUT = 3;
 
@@ -62,7 +63,7 @@ export interface ScribeDriverOptions {
   send(to: PeerKey, message: Message): boolean;
   /** If absent, there is no fast path, and the core handles every message. */
   readonly fastPath?: FastPathOptions;
-  /** Called with the addresses of the scribes to which links must be kept open, to read log entries from them (R16). */
+  /** Called with the addresses of the other scribes. Links to them must be kept open, to read their logs (R16). */
   want(addresses: ReadonlySet<string>): void;
   /** Called when a write has failed permanently. The driver has already stopped. */
   failed(error: unknown): void;
@@ -190,7 +191,7 @@ export class ScribeDriver {
 
   /**
    * Tells the core which entries in the given range cannot be read, so that it fetches good copies (R29). Without a
-   * range, it reports all damage. Entries that have been truncated or repaired in the meantime are left out.
+   * range, reports all damage. Only entries that the store still lists as damaged are reported.
    */
   damaged({ from, to }: IndexRange = { from: 0, to: Number.POSITIVE_INFINITY }): void {
     for (const still of this.#store.damage()) {
@@ -316,8 +317,9 @@ export class ScribeDriver {
   }
 
   /**
-   * Keeps links open to the other scribes of the current configuration, but not to former members. Scribes rarely talk
-   * to each other, so this is first called when a message to another scribe cannot be sent for lack of a link.
+   * Asks for links to the other scribes of the current configuration, and to no former members. Scribes rarely talk to
+   * each other, so links are opened lazily: this is first called when a message to a scribe finds no link. From then
+   * on, it is also called whenever the configuration changes.
    */
   #wantPeers(): void {
     this.#dialledIn = this.#core.peers.configuration;

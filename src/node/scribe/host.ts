@@ -42,8 +42,9 @@ import type { ScribeNodeOptions } from './options.ts';
 type HostOptions = SharingSecurity<ScribeNodeOptions>;
 
 /**
- * How many free segments the journal keeps for reuse. Under full load, one snapshot frees about this many. Reusing a
- * segment is cheaper than making a new one, which must be filled with zeros and needs an extra fsync.
+ * How many free segments the journal keeps for reuse. Under full load, the log compaction after a snapshot frees about
+ * this many. Reusing a segment is cheaper than making a new one, which must be filled with zeros and needs an extra
+ * fsync.
  */
 const FREE_SEGMENTS = 16;
 

@@ -1,12 +1,13 @@
 /**
  * Distributes the events of a scribe's journal: records became durable, damage was found, the disk is full, or the
- * journal failed. A journal has one set of callbacks, however many logs it holds. The journal may call them before any
- * log is running, because its recovery can already find damage or a lack of space. So the callbacks belong to the
- * scribe's host (host.ts), not to a log.
+ * journal failed. A journal can hold several logs (sublogs), but has only one set of callbacks. It may call them before
+ * any log is running, because its recovery can already find damage or a lack of space. So the callbacks belong to the
+ * scribe's host (host.ts), which passes the events on to the logs:
+ * - Damage is passed to the log that has the damaged entries.
+ * - Durability and failure are passed to every log, because the records of all logs are written in one sequence.
  *
- * Each event is reported to the logger and the metrics here, once. Damage is passed to the log that has the damaged
- * entries. Durability and failure are passed to every log, because all logs share one sequence of records. A log that
- * starts after an event misses nothing: it has not written anything yet, and it asks the journal for the known damage.
+ * A log that starts after an event misses nothing: it has not written anything yet, and it asks the journal for the
+ * known damage. This file also reports each event to the logger and the metrics, so that the logs need not.
  */
 
 import type { ScriptoriumError } from '../../base/errors.ts';

@@ -12,6 +12,7 @@ import type { ScribeMetrics } from './metrics.ts';
 export class LeaderWatch {
   readonly #metrics: ScribeMetrics;
   #leader: WorkerIdentity | null = null;
+  /** The last worker whose message was ignored because of its term, as of the previous call of `observe`. */
   #disbelieved: WorkerIdentity | null = null;
 
   constructor(metrics: ScribeMetrics) {

@@ -1,7 +1,7 @@
 /**
  * Stores one log of a scribe in the journal. A journal can hold several logs (sublogs), each with its own number. Only
  * `JournalStore` uses that number: the log's driver, blob store and retention all reach the journal through this class.
- * The simulator of the protocol replaces it with a simulated disk.
+ * The protocol's simulator has its own implementation of the interface `LogStore`, on a simulated disk.
  */
 
 import type { BatchLocation, NativeLink } from '../../base/addon/addon.ts';
@@ -68,7 +68,10 @@ export type SharedJournal = Pick<
   | 'revokeFastPath'
 >;
 
-/** `LogSizes` sets a mark whenever the log has grown by 1/MARKS of its size, but by at least MIN_STEP_BYTES. */
+/**
+ * `LogSizes`, below, samples the size of the growing log, and calls each sample a mark. It sets the next mark when the
+ * log has grown by 1/MARKS of its size, or by MIN_STEP_BYTES if that is more.
+ */
 const MIN_STEP_BYTES = 4096;
 const MARKS = 1024;
 
@@ -237,9 +240,9 @@ export class JournalStore implements LogStore {
   }
 
   read({ from, to, maxBytes, stubsThrough = 0 }: ReadLog, done: (batches: readonly Batch[]) => void): void {
-    // Bulk batches, which carry out-of-line values or plans, are wanted as stubs up to `stubsThrough`, and in full
-    // after it. `readStubs` turns all of them into stubs, so cut its result off before the first bulk batch after that
-    // index.
+    // The caller accepts bulk batches as stubs (without their content) up to the index `stubsThrough`, but needs later
+    // bulk batches in full. `readStubs` returns every bulk batch as a stub. So if it is used, cut its result off before
+    // the first bulk batch that follows `stubsThrough`.
     const firstBulk = (after: number): number => this.findBulk(after + 1, to)?.index ?? to + 1;
     const asStubs = from <= stubsThrough;
     const last = asStubs ? firstBulk(stubsThrough) - 1 : to;

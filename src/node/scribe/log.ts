@@ -239,14 +239,14 @@ export class ScribeLog implements HostedLog {
   }
 
   /**
-   * Sends a message of the core. A joining scribe withholds its replies to appends until it has also fetched the code
-   * and the data blobs that the log refers to. Those replies would make the leader promote it to a voter. The scribes
-   * that it replaces could then be removed, and their copies of the blobs would be lost.
+   * Sends a message of the core, with one exception. A joining scribe, which is not a voter yet, drops its replies to
+   * appends until it has fetched the code and the data blobs that the log refers to. Otherwise the leader would promote
+   * it to a voter too early. The scribes that it replaces could then be removed, and their copies of the blobs lost.
    */
   #send(to: PeerKey, message: Message): boolean {
     const isHeldBack = message.kind === 'appendReply' && !this.#blobs.repair.hasCaughtUp && this.#isJoining();
     if (!isHeldBack) return this.#links.send(to, message);
-    this.#blobs.missed();
+    this.#blobs.missed(); // starts fetching the missing blobs from the other scribes
     return true;
   }
 
@@ -302,7 +302,7 @@ export class ScribeLog implements HostedLog {
     this.#blobs.logChanged();
     if (message.kind === 'read') this.#holds.reads(from, message.prev.index);
     // If the entries that this scribe needs were dropped, or its configuration is unreadable, the log alone cannot
-    // bring it up to date. It needs a snapshot from the other scribes.
+    // bring it up to date. It needs a snapshot, which `missed` starts to fetch from the other scribes.
     if (message.kind === 'readReply' && message.outcome === 'gone') this.#blobs.missed();
     if (message.kind === 'configurationNotice' && this.#driver.core.membershipState === 'unsure') this.#blobs.missed();
   }

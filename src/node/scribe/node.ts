@@ -4,9 +4,10 @@
  * - The host (host.ts) owns the resources: the journal, the free space (disk-budget.ts), the certificates and the port.
  * - The log (log.ts) owns the replicated state: term and vote, entries, links to peers, snapshots and other blobs.
  *
- * Within the log, driver.ts runs the protocol core (src/core/scribe), which stores its state in the journal through
- * log-store.ts. space-queue.ts protects the core from a full disk. blobs/ stores and repairs blobs, retention/ drops
- * old entries and snapshots, and client-connection.ts answers requests. All of this runs on one event loop.
+ * The second part, the log, uses most other files of the folder. driver.ts runs the protocol core (src/core/scribe),
+ * which stores its state in the journal through log-store.ts. space-queue.ts protects the core from a full disk. blobs/
+ * stores and repairs blobs, retention/ drops old entries and snapshots, and client-connection.ts answers requests. All
+ * of this runs on one event loop.
  *
  * A scribe starts by locking its directory and recovering the log, and only then opens its port. So it never answers a
  * peer before it knows its own vote. A start that fails leaves nothing open.

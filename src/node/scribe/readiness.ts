@@ -6,15 +6,15 @@ import type { ScribeCore } from '../../core/scribe/core.ts';
 import type { Index } from '../../core/types.ts';
 import type { ScribeStatus } from '../../net/status/status.ts';
 
-/** After this many election timeouts without a message, the leader is presumed to be gone or to ignore this scribe. */
+/** After this many election timeouts without a message, the scribe assumes that the leader is gone or ignores it. */
 const SILENCES = 4;
 
 type Following = ScribeCore['following'];
 
 export class ScribeReadiness {
   /**
-   * The leader's commit index at the last two samples, the older first. The scribe only has to reach the older index,
-   * because under load even a healthy scribe is usually a little behind the newest.
+   * The leader's commit index at the last two calls of `sample`, the older first. To count as caught up, the scribe
+   * only has to reach the older index, because under load even a healthy scribe is usually a little behind the leader.
    */
   #commitSamples: readonly Index[] = [];
 

@@ -3,8 +3,10 @@
  * (driver.ts) lets a message reach the core only if the journal has room for the records that the message may cause.
  *
  * After one append was refused, later appends are refused too until the journal has room for a new segment. Otherwise a
- * smaller append might fit, and would leave a gap in the log. If a write fails for lack of space despite the check, its
- * record waits in this queue, and is written before any later record.
+ * smaller append might fit, and would leave a gap in the log.
+ *
+ * A write can still fail for lack of space, although its message passed the check. The record then waits in a queue,
+ * which gives `SpaceQueue` its name, and is written before any later record.
  */
 
 import { assert } from '../../core/assert.ts';
@@ -31,10 +33,12 @@ export interface FreeSpace {
 }
 
 /**
- * True if the batch may use the headroom. This applies to the protocol's own entries, such as membership changes. It
- * also applies to replay notes, which the leader logs automatically: a refused note would block all later entries,
- * including an operator's changes. It does not apply to the notes of an engine, because their state hashes grow with
- * the state and could use up the headroom.
+ * True if the batch may use the headroom (`headroomBytes`). Two kinds of batch may:
+ *
+ * - The protocol's own entries, such as membership changes.
+ * - Replay notes. The leader logs them automatically, and a refused note would block all later entries, including an
+ *   operator's changes. The exception is a note with the state hash of an engine such as Redis: such notes grow with
+ *   the state, and could use up the headroom.
  */
 const isHousekeeping = ({ kind, note }: Batch): boolean =>
   !isLoad(kind) || (note !== undefined && note.kind !== 'engine');

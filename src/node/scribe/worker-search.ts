@@ -12,7 +12,7 @@ import type { Access } from '../../net/security.ts';
 import { type KnownWorkers, MAX_KNOWN_WORKERS } from './known-workers.ts';
 
 const POLL_MILLIS = 1000;
-/** If a worker is connected but no leader is, the scribe waits for this many polls before it looks for more workers. */
+/** The polls without a leader after which the scribe searches although a worker is connected. Otherwise it is 1. */
 const POLLS_BEFORE_SEARCH = 5;
 
 export interface Searching {

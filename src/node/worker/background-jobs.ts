@@ -1,7 +1,7 @@
 /**
  * Starts and stops a worker's background work: snapshots, code deploys, state hashes and services. It also runs the
- * jobs that look out for poison entries, for dead scribes, and for a leader outside its preferred zone. Each
- * incarnation (one start of the state machine) has its own jobs.
+ * jobs that watch for poison entries and dead scribes, and the job that moves the leadership into the preferred zone.
+ * Each incarnation of the worker has its own jobs.
  */
 
 import { ScriptoriumError } from '../../base/errors.ts';

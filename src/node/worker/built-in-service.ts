@@ -22,11 +22,14 @@ import type { Service, WorkerContext } from './service.ts';
 /** Creates a built-in service. A worker calls it whenever it would call a user's `ServiceFactory`. */
 export type BuiltInServiceFactory = (worker: BuiltInContext) => BuiltInService;
 
-/** The extra hooks of a built-in service. If `batchCommitted` or `coldTier` throws, the service restarts after 1 s. */
+/**
+ * A service with the extra hooks that only built-in services have. If `batchCommitted` or `coldTier` throws, the
+ * service is restarted after 1 s.
+ */
 export interface BuiltInService extends Service {
   /**
-   * Called with each batch that this worker learns is committed while the service runs. Writes wait for this hook, so
-   * it must be quick. It must not call the worker, and must copy any bytes that it keeps. A batch of the kind
+   * Called with each batch that this worker learns is committed while the service runs. Clients' writes wait for this
+   * hook, so it must be quick. It must not call the worker, and must copy any bytes that it keeps. A batch of the kind
    * `outOfLineValue` or `plan` may be a stub, which is the batch without its content.
    */
   batchCommitted?(batch: Batch): void;
@@ -41,7 +44,10 @@ export interface BuiltInService extends Service {
    * `DataBlobStore.retain` with a catalog (a list of live data blobs) that no longer includes its data blob.
    */
   readonly outOfLineValues?: OutOfLinePolicy;
-  /** Returns what other services get from `worker.coldTier`. Only the archive's service has this hook. */
+  /**
+   * Returns access to the data blobs in the archive. Other services get this object from `BuiltInContext.coldTier`.
+   * Only the archive's service has this hook.
+   */
   coldTier?(): ColdTier | null;
 }
 
@@ -54,14 +60,15 @@ export interface BuiltInContext extends WorkerContext {
   /** How much memory the state needs; null until it is measured. */
   memory(): MemoryUse | null;
   /**
-   * Sets a timer for code that waits until the log's clock (`loggedMillis`) reaches some time. Unlike `wakeAt`, it
-   * works on any worker, not only the leader. It also fires when a test advances the clock, so the callback must check
-   * the time again. Returns a function that cancels the timer.
+   * Calls `callback` after `millis`, for code that waits until the log's clock (`loggedMillis`) reaches some time.
+   * Unlike `wakeAt`, it works on any worker, not only the leader. The timer fires early if a test moves the clock, so
+   * the callback must check the time again. Returns a function that cancels the timer.
    */
   setLoggedTimer(millis: number, callback: () => void): () => void;
   /**
-   * Like `readApplied`, but for a query whose answer may differ between equal states, for example depending on when the
-   * state was restored. Such a query is never used to verify a snapshot. The service must not let clients send it.
+   * Like `readApplied`, but for a query that two workers with equal states may answer differently, for example because
+   * they restored the state at different times. A snapshot is verified by comparing answers, so such a query is never
+   * used for that. The service must not let clients send this query.
    */
   readHint(query: Uint8Array): Promise<Uint8Array>;
 
@@ -98,25 +105,28 @@ export interface BuiltInContext extends WorkerContext {
   openHistory(signal: AbortSignal): StoredHistory;
   /**
    * Opens the store of data blobs on the scribes. The service must close the store. Writes and deletions reject with
-   * BAD_OPTION unless the service has the hook `liveDataBlobs`. The service of named logs has that hook, and typed
-   * machines use that service.
+   * BAD_OPTION unless the service has the hook `liveDataBlobs`. In this package, the service of named logs has that
+   * hook. Typed machines use the same service.
    */
   openDataBlobs(): DataBlobStore;
   /**
    * Calls the hook `BuiltInService.liveDataBlobs` of the service that stores data blobs. Resolves with null if there is
    * no such service. Rejects with NO_LEADER while a service that may store data blobs is down.
    *
-   * The state machine's code determines which services run, and must be the code in force at `index`. So this first
-   * waits until the entry `codeSince` (default: `index`) is applied. There must be no code upgrade between `codeSince`
-   * and `index`.
+   * Which services run depends on the state machine's code. So this method first waits until the worker runs the code
+   * that is in force at `index`, by waiting until the entry `codeSince` is applied.
+   *
+   * @param index The entry from which on the state's needs count, as in the hook.
+   * @param codeSince An entry at which that code is already in force: no code upgrade may lie between it and `index`.
+   *   Default: `index`.
    */
   liveDataBlobs(index: Index, codeSince?: Index): Promise<LiveDataBlobs | null>;
   /** The archive that the cluster's configuration names, as a source of data blobs; null if there is no archive. */
   coldTier(): ColdTier | null;
   /**
-   * Records in the log that `archive` has all live data blobs with ids up to `through`. The scribes must keep all other
-   * data blobs. Only the archive's service calls this. Rejects with NOT_LEADER, with LEADERSHIP_LOST, or with
-   * CHANGE_REFUSED if the log names another archive or forbids tiering.
+   * Sets the cold mark: records in the log that `archive` has all live data blobs with ids up to `through`. The scribes
+   * must keep all other data blobs. Only the archive's service calls this. Rejects with NOT_LEADER, with
+   * LEADERSHIP_LOST, or with CHANGE_REFUSED if the configuration names another archive or has tiering turned off.
    */
   markCold(archive: ArchiveSetting, through: number): Promise<void>;
 }
@@ -151,8 +161,9 @@ export interface StoredHistory {
    */
   batchAt(index: Index, signal: AbortSignal): Promise<Batch | null>;
   /**
-   * Makes the leader append a random entry that no state machine sees. The log then differs from the log of any cluster
-   * that was started from a copy of the scribes' disks. Does not wait for the commit.
+   * Makes the leader append a random entry that no state machine sees. Does not wait for the commit. The archive's
+   * service calls this when it suspects that a second cluster, started from copies of the scribes' disks, writes to the
+   * same archive. The entry makes the two logs differ, so that the clusters can be told apart.
    */
   extend(): void;
   /** The verified snapshots, oldest first; one for each index. */
@@ -160,20 +171,26 @@ export interface StoredHistory {
   /** The bytes of a snapshot. */
   blocks(snapshot: Snapshot, signal: AbortSignal): AsyncIterable<Uint8Array>;
   /**
-   * Returns the bundle with this hash; null if the scribes have no copy that this worker trusts. An untrusted bundle
-   * must not be archived, because a restore from the archive would make it trusted.
+   * Returns the bundle with this hash; null if the scribes have no copy that this worker trusts. Where TLS is required,
+   * a worker trusts only validly signed bundles. An untrusted bundle must not be archived, because a restore from the
+   * archive would make it trusted.
    */
   bundle(hash: string, signal: AbortSignal): Promise<{ readonly meta: Uint8Array; readonly bytes: Uint8Array } | null>;
   /**
-   * Returns the ids of all data blobs that were stored before this call and are still needed. Each scribe deletes the
-   * data blobs that its catalog does not list. Given a scribe's catalog, `keepsNeededBlobs` must return whether that
-   * scribe still has the needed data blobs. Rejects with RANGE_GONE if too few scribes have them.
+   * Returns the ids of the data blobs that the scribes hold. The result includes every data blob that was stored before
+   * this call and that the caller needs. Rejects with RANGE_GONE if too few scribes still have all of those.
+   *
+   * @param keepsNeededBlobs Called with the catalog of each scribe, which tells what that scribe may have deleted. Must
+   *   return true if the catalog lets the scribe delete no data blob that the caller needs.
    */
   dataBlobIds(keepsNeededBlobs: (catalog: DataBlobCatalog) => boolean): Promise<readonly number[]>;
   /**
    * Lists the scribes' data blobs once, and resolves with a function that reads any data blob that was complete at that
-   * time. Scribes delete dead and cold data blobs, so the only copy left may be truncated. To rule that out, pass
-   * `verifiesEnd`. The read then rejects unless so many scribes have a copy that every quorum includes one of them.
+   * time.
+   *
+   * A scribe that missed the end of a data blob does not know that its copy is too short. If the other scribes have
+   * deleted the data blob as dead or cold, a read could return that short copy. With `verifiesEnd`, the read rejects
+   * unless the scribes that still have a copy overlap every quorum. One of those copies is then complete.
    */
   dataBlobReader(): Promise<(id: number, verifiesEnd?: boolean) => Promise<readonly Uint8Array[]>>;
   /** Lists the data blobs of each scribe of the cluster. Scribes that do not answer in time are left out. */
@@ -193,7 +210,10 @@ export interface StoredHistory {
 export interface DataBlobHolder {
   /** The status that the scribe has reported. */
   readonly status: ScribeStatus;
-  /** The ids of the live data blobs in the scribe's catalog, which may be outdated. `release` affects only these. */
+  /**
+   * The ids of the live data blobs according to the scribe's catalog, which may be outdated. The method `release`
+   * ignores all other ids.
+   */
   readonly live: ReadonlySet<number>;
   /** The scribe's copies by id. `size` is in bytes. `isWhole` is true if no damage or gap is known in the copy. */
   readonly dataBlobs: ReadonlyMap<number, { readonly size: number; readonly isWhole: boolean }>;

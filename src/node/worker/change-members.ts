@@ -21,9 +21,11 @@ import type { WorkerDriver } from './driver.ts';
 import type { Members } from './members.ts';
 
 /**
- * Checks and makes the change. Rejects with CHANGE_REFUSED or NOT_LEADER. A removal first waits until the scribe's data
- * blobs have enough other copies. A replacement need not wait, because the new scribe fetches all data blobs that are
- * not cold before it gets a vote.
+ * Checks and makes the change. Rejects with CHANGE_REFUSED or NOT_LEADER.
+ *
+ * Before a scribe is removed, this waits until the scribe's data blobs have enough other copies. A replacement need not
+ * wait, because the new scribe gets no vote until it has fetched all data blobs, apart from the cold ones. Those are in
+ * the archive.
  */
 export async function changeMembers(
   driver: WorkerDriver,
@@ -41,7 +43,8 @@ export async function changeMembers(
       const { outgoing: _, ...goal } = plan.configuration;
       if (change.kind === 'remove')
         await awaitReplicated(access, leaving.address, storageOf(goal), configuration.coldThrough);
-      // With a `target`, this removal only cancels a joining scribe, which cannot have the only copy of a data blob.
+      // `target` is set while a new scribe is joining. The only removal that is possible then is of that new scribe,
+      // and it cannot have the only copy of a data blob.
       if (cold?.through && configuration.target === undefined)
         await verifyLastCopies(access, leaving, configuration.scribes, cold);
     }
@@ -53,8 +56,9 @@ export async function changeMembers(
     const current = () => driver.core.configuration.configuration;
     const leaves = (): boolean => !keepsStore(current(), change.archive);
     const { quorum } = storageOf(current());
-    // Even if no data blob is marked as cold now, some may exist only in the archive. A delayed permission to delete
-    // them may have reached the scribes just before the cold mark was withdrawn. So ask the scribes what they have.
+    // The cluster must not leave an archive that has the only copy of a data blob. That can be so even without a cold
+    // mark: just before the mark was withdrawn, a delayed permission to delete cold data blobs may have reached the
+    // scribes. So ask the scribes what they have.
     const absent =
       leaves() && current().archive?.tiering ? await dataBlobsOnNoScribe(access, members.voterAddresses, quorum) : [];
     // More data blobs may have become cold during that request. Await nothing between this check and the change.
@@ -65,7 +69,8 @@ export async function changeMembers(
 
 /**
  * Verifies the archive's copies of the cold data blobs that only the leaving scribe still has. Rejects with
- * CHANGE_REFUSED if that fails. A scribe that does not answer lists no data blobs, so it can always be replaced.
+ * CHANGE_REFUSED if that fails. A leaving scribe that does not answer counts as having no data blobs, so this check
+ * never blocks the replacement of a dead scribe.
  */
 async function verifyLastCopies(
   access: Access,

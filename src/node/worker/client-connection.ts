@@ -68,7 +68,10 @@ export interface ClientBackend {
   changeMembers(change: MembershipChange): Promise<void>;
   /** Resolves when the order to skip a log entry is committed. */
   skip(index: Index): Promise<void>;
-  /** Carries out one step of a deploy. The step that orders the upgrade resolves when this worker runs the new code. */
+  /**
+   * Carries out one step of a deploy. The step that orders the upgrade resolves when this worker runs the new code.
+   * `condition` is a query that the new code must first answer without an error, on a copy of the newest state.
+   */
   upgradeCode(to: OfferedCode, step: CodeUpgradeStep, condition?: Uint8Array): Promise<void>;
   /** Tests new code on a copy of the state. Runs `query` on that copy before and after the upgrade. */
   dryRun(to: OfferedCode, query: Uint8Array): Promise<DryRunResult>;
@@ -283,6 +286,7 @@ async function upgradeCode(
   const settings = message.settings && Buffer.from(message.settings).toString();
   if (settings !== undefined && !isEncodedSettings(settings))
     throw new ScriptoriumError('BAD_OPTION', 'the settings of a code upgrade must be a JSON object with sorted keys');
+  // The wire format can carry settings only after a query. To send settings alone, the sender adds an empty query.
   const isPlaceholder = settings !== undefined && message.query?.length === 0;
   const query = message.query === undefined || isPlaceholder ? undefined : new Uint8Array(message.query);
   const code = { ...message.code, settings };

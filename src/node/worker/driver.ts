@@ -52,6 +52,7 @@ interface WorkerDriverOptions {
   readonly proposals: ProposalLimits;
   /** A pool for the memory of batches. Give one only if `host` keeps no reference to a batch after applying it. */
   readonly memory?: BatchMemory | undefined;
+  /** The host of the state machine, which applies the committed batches. */
   readonly host: ApplyTarget;
   /** The poison entries that the applier must skip or stop before. Survives restarts of the state machine. */
   readonly poison: PoisonEntries;
@@ -71,8 +72,8 @@ interface WorkerDriverOptions {
    */
   outdated(index: Index): void;
   /**
-   * While this function returns true, queued proposals are not appended. It returns true, for example, until the log
-   * has recorded which state machine it is for.
+   * While this function returns true, queued proposals are not appended. For example, they must wait until the log has
+   * a naming command, which records the state machine that the log is for.
    */
   isHeld?(): boolean;
   /**
@@ -89,7 +90,7 @@ interface WorkerDriverOptions {
 export interface DriverObserver {
   /** Called with newly committed batches, before the state machine gets them. */
   committed?(batches: readonly Batch[]): void;
-  /** Called with applied batches before their results are returned. Stopping the driver here withholds them. */
+  /** Called with applied batches before their results are returned. Stopping the driver withholds the results. */
   verify?(batches: readonly Batch[]): void;
   /** Called with applied batches after their results were returned. */
   applied?(batches: readonly Batch[]): void;
@@ -118,8 +119,8 @@ export class WorkerDriver {
     const { timestampMillis, role } = this.#core;
     if (timestampMillis > before && role !== 'leader') this.#options.loggedClock.observeTimestamp(timestampMillis);
     this.#perform(effects, now);
-    // Announce a change when a leader's first message arrives after a long silence. Only a message from the leader
-    // itself counts, not a scribe's report that a leader exists.
+    // `clusterView` treats the cluster as having no leader once the leader's last message (`heard`) is too old. A new
+    // message reverses that, so notify listeners. A scribe's report that a leader exists does not count as a message.
     if (this.#core.heard !== heard && !isRecent(heard, now)) announceChange();
     for (const observer of this.#observers) observer.stepped?.(effects, event);
     if (effects.outdatedBy !== null) this.#outdated(effects.outdatedBy);
@@ -132,7 +133,7 @@ export class WorkerDriver {
   #committedIndex: Index;
   /** Resolves the pending `transferLeadership` call; null if no transfer is under way. */
   #transferring: ((isTransferred: boolean) => void) | null = null;
-  /** True from the first proposal in a turn of the event loop until `#endTurn`. Until then, more may follow. */
+  /** True from the first proposal in a turn of the event loop until `#endTurn`. Meanwhile, a partial batch waits. */
   #proposing = false;
   #cancelWait: (() => void) | null = null;
   #stopped = false;
@@ -231,8 +232,8 @@ export class WorkerDriver {
   }
 
   /**
-   * Queues a proposal, which gets exactly one result. During an election, the proposal waits for the outcome if its
-   * `timeoutMillis` is at least the minimum election timeout, and is refused otherwise.
+   * Queues a proposal, which gets exactly one result. While no leader is known, the proposal may wait here in case this
+   * worker is elected. It is refused at once if its `timeoutMillis` is shorter than the minimum election timeout.
    */
   propose(proposal: Proposal): void {
     const leads = this.#core.role === 'leader' && this.#core.missingEntry === null;
@@ -247,8 +248,8 @@ export class WorkerDriver {
       return;
     }
     this.#proposing = true;
-    // If no batch is in flight, append as soon as the running code returns. Otherwise first read all network data that
-    // has arrived, so that the proposals of several clients share one batch.
+    // This is the first proposal of the turn. If no batch is in flight, append it as soon as the running code returns.
+    // Otherwise first read all network data that has arrived, so that the proposals of several clients share one batch.
     if (this.#proposals.uncommitted === 0) this.#clock.afterThis(this.#endTurn);
     else this.#clock.soon(this.#endTurn);
   }
@@ -282,6 +283,7 @@ export class WorkerDriver {
     });
   }
 
+  /** Closes the open data blob of out-of-line values, if that is due and possible. Otherwise checks again later. */
   #closeDataBlobIfDue(): void {
     const now = this.#clock.now();
     if (now >= this.#proposals.dataBlobClosesAt && this.#mayAppend)
@@ -365,8 +367,8 @@ export class WorkerDriver {
   }
 
   /**
-   * Tells the links how many scribes must acknowledge a batch before it can be committed. The links can then wake this
-   * thread less often than once per reply.
+   * Tells the links how many scribes must acknowledge a batch before it can be committed. The links can then collect
+   * replies, and need not wake this thread for each one.
    */
   #awaitQuorum(): void {
     const { role, configuration, commit } = this.#core;

@@ -36,14 +36,14 @@ export interface EngineContext {
    */
   died(cause: unknown): void;
   /**
-   * Blames the server's death on the entry `index`, or on the snapshot if `index` is null. If three servers in a row
-   * die without applying any new entry, the worker stops before the blamed entry until an operator skips that entry. If
-   * the snapshot is blamed instead, the worker fails.
+   * Blames the server's death on the entry `index`, or on the snapshot if `index` is null. The worker acts on this when
+   * three servers in a row have died without applying any new entry. If an entry is blamed, the worker then stops
+   * before that entry until an operator skips it. If the snapshot is blamed, the worker fails.
    */
   blame(index: Index | null): void;
   /**
-   * Reports that the entry `index` is applied, before the call of `apply` has finished. If no earlier server got this
-   * far, the count of deaths (see `blame`) starts again.
+   * Reports progress during a call of `apply`: the entries up to `index` are applied. If no earlier server got this
+   * far, the worker resets its count of servers that have died in a row (see `blame`).
    */
   passed(index: Index): void;
 }

@@ -116,7 +116,7 @@ class EngineHost implements StateHost {
   readonly #crash: AbortSignal;
   readonly #running: RunningCode;
   #base: SnapshotBase | null = null;
-  /** True once the server was stopped or its death was recorded. Later rejections are then not blamed on an entry. */
+  /** True once the server was stopped or its death was recorded. From then on, `#blame` records no further crash. */
   #hasEnded = false;
   #services: MachineHost['observer'] = null;
   /** The driver and the state hashes are null until `begin` is called. */
@@ -207,7 +207,10 @@ class EngineHost implements StateHost {
 
   requestReport(): void {}
 
-  /** Checks and records that the log belongs to this engine. An order to replace a state machine is refused. */
+  /**
+   * An engine accepts only the naming command, which records that the log belongs to this engine. Rejects if `command`
+   * would have to replace the code of a state machine.
+   */
   async upgradeCode(command: CodeUpgrade, index: Index): Promise<void> {
     if (this.#running.obeys(command, index)) throw this.#foreign(index);
   }
@@ -218,8 +221,8 @@ class EngineHost implements StateHost {
     try {
       await this.#applyInOrder(batches, given);
     } catch (error) {
-      // It is unknown which batch killed the server, so blame the last one. The worker then stops before that batch,
-      // and applies the earlier batches again. Repeating this narrows the search until the faulty batch is found.
+      // It is unknown which batch killed the server, so blame the last one. The restarted worker then stops before that
+      // batch, and applies only the earlier ones. Repeating this narrows the search until the faulty batch is found.
       if (!this.#crash.aborted && this.#driver?.isStopped !== true)
         this.#blame(batches.findLast(({ section }) => section !== null)?.firstIndex ?? null);
       throw error;
@@ -250,7 +253,10 @@ class EngineHost implements StateHost {
     return this.#server.stop();
   }
 
-  /** Passes batches to the server. Calls may overlap, but entries after a state hash wait until it is verified. */
+  /**
+   * Passes batches to the server. A call may begin before the previous one has finished. But if a batch holds a state
+   * hash, the later batches wait until that hash is verified, because the server's state must not change meanwhile.
+   */
   #applyInOrder(batches: readonly MachineBatch[], given: readonly EngineBatch[]): Promise<void> {
     const hasStateHash = batches.some((batch) => this.#hashesToVerify(batch) !== undefined);
     if (!hasStateHash && this.#verifying === null) return this.#server.apply(given);
@@ -278,6 +284,7 @@ class EngineHost implements StateHost {
     return engineHashes !== undefined && this.#stateHashes?.mustVerify(term) === true ? engineHashes : undefined;
   }
 
+  /** Records the server's death as a crash. `index` is the entry that may have caused it, or null if there is none. */
   #blame(index: Index | null): void {
     if (!this.#hasEnded) this.#crashes.ofLog(index);
     this.#hasEnded = true;

@@ -55,7 +55,7 @@ export class WorkerIncarnation {
   #driver: WorkerDriver | null = null;
   #members: Members | null = null;
   #contacts: readonly string[];
-  /** The scribes' addresses from the latest probe reply. They are used to fetch code until the driver exists. */
+  /** The scribes' addresses from the latest probe reply. Until the driver exists, bundles are also sought there. */
   #reportedMembers: readonly string[] = [];
   #measuredLinks: Promise<object> | null = null;
   #ended = false;
@@ -134,7 +134,7 @@ export class WorkerIncarnation {
     else if (!this.#ended) this.#links.want(new Set(contacts));
   }
 
-  /** The background jobs; null until the state machine has its first state. */
+  /** The background jobs; null until `StateRecovery` has loaded the initial state. */
   get jobs(): BackgroundJobs | null {
     return this.#jobs;
   }
@@ -231,10 +231,11 @@ export class WorkerIncarnation {
   }
 
   /**
-   * Handles a scribe's probe reply before the driver exists: tries to load a first state, and then starts the driver.
+   * Handles a scribe's probe reply before the driver exists. Tries to load the initial state, then starts the driver.
    */
   async #probeAnswered(from: PeerKey, reply: ProbeReply): Promise<void> {
-    if (this.#options.crashLoop.isBackingOff) return; // `StateRecovery` probes the scribes again later
+    // After repeated crashes, the worker pauses before it tries again. `StateRecovery` will repeat the probe.
+    if (this.#options.crashLoop.isBackingOff) return;
     this.#reportedMembers = membersOf(reply.configuration.configuration).map(({ address }) => address);
     try {
       const first = await this.#recovery.heard(from, reply);

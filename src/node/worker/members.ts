@@ -19,7 +19,10 @@ const SETTLED_MILLIS = 1000;
 interface MembersOptions {
   readonly clock: Clock;
   readonly log: Logger;
-  /** More scribe addresses to try, because the configured scribes may have been replaced (R28) or moved. */
+  /**
+   * The scribe addresses that the worker was given. They are tried in addition to those in the cluster's configuration,
+   * because the scribes in that configuration may have been replaced (R28) or moved.
+   */
   contacts(): readonly string[];
   readonly routes: Routes;
   /** Keeps links open to these addresses, and closes the links that this worker has dialled to other addresses. */
@@ -48,7 +51,7 @@ export class Members implements DriverObserver {
     this.wantLinks();
   }
 
-  /** All known addresses of the scribes. The worker's next incarnation starts with these as its contacts. */
+  /** All known addresses of the scribes. When the worker restarts its incarnation, they are added to `contacts`. */
   get scribeAddresses(): readonly string[] {
     return [...this.#known.addressesOf(this.#driver.core.scribes)];
   }
@@ -61,13 +64,17 @@ export class Members implements DriverObserver {
   }
 
   /**
-   * Exactly one address for each voting scribe. Use these to store objects, so that no scribe counts twice in a quorum.
+   * Exactly one address for each voting scribe. Use these to store a snapshot or a bundle on a quorum of scribes, so
+   * that a scribe with two known addresses does not count twice.
    */
   get voterAddresses(): readonly string[] {
     return this.#known.oneEach(votersOf(this.#driver.core.configuration.configuration));
   }
 
-  /** Changes the set of scribes. Resolves when complete. Rejects with CHANGE_REFUSED if it cannot complete now. */
+  /**
+   * Changes the set of scribes, and resolves when the change is complete. Rejects with CHANGE_REFUSED if the change
+   * cannot complete now.
+   */
   change(change: MembershipChange): Promise<void> {
     const { core, isStopped } = this.#driver;
     if (isStopped || core.role !== 'leader') return Promise.reject(this.#driver.notLeader());
@@ -197,8 +204,9 @@ export class ScribeAddresses {
 
 /**
  * Returns why a membership change could not complete now; null if it could. Once the change is in the log, every commit
- * needs a quorum of the new set of scribes. If too few of them are reachable, the cluster stops, and the change cannot
- * be undone. The core allows such a change, because no data is lost. So the check has to be made here.
+ * needs a quorum of the new set of scribes. If too few of them are reachable, nothing commits any more, not even an
+ * entry that would undo the change. The core does not refuse such a change, because it loses no data. So the check has
+ * to be made here.
  */
 function whyNotNow(
   configuration: Configuration,
@@ -209,7 +217,8 @@ function whyNotNow(
   if (plan.kind !== 'append' || isSingleEntryChange(configuration, change)) return null;
   const { outgoing, target, ...next } = plan.configuration;
   const goal = target ?? next;
-  // A new scribe may be down now: it gets a vote only after it has caught up, which shows that it is reachable.
+  // Count a scribe that has no vote yet as reachable, even if it is down now. It gets its vote only after it has caught
+  // up, so no commit depends on it before it has answered.
   const voting = new Set(votersOf(configuration).map(({ storageUuid }) => storageUuid));
   const isThere = (storageUuid: StorageUuid): boolean => !voting.has(storageUuid) || isReached(storageUuid);
   if (isCommitQuorum(goal, isThere)) return null;

@@ -5,8 +5,9 @@
  * A worker has three layers:
  * - `WorkerNode` (this file) lives as long as the worker. It takes the calls of the embedding program, and forwards
  *   proposals to the leader. If the state machine dies, restart-policy.ts decides whether the worker rebuilds it.
- * - `WorkerIncarnation` (incarnation.ts) is one start of the state machine. It owns the port and the links, serves
- *   clients (client-connection.ts), and runs the background jobs (background-jobs.ts) and services (services.ts).
+ * - `WorkerIncarnation` (incarnation.ts) lasts from one start of the state machine to its end, so each rebuild creates
+ *   a new incarnation. It owns the port and the links, serves clients (client-connection.ts), and runs the background
+ *   jobs (background-jobs.ts) and services (services.ts).
  * - `WorkerDriver` (driver.ts) runs the Raft core of one incarnation, and takes each command from proposal to result.
  *
  * All three run on one event loop. The state is in a separate thread, or in an engine's own server (hosts.ts).
@@ -173,10 +174,10 @@ export class WorkerNode implements LogService {
   #cancelRestart: () => void = () => {};
   #removeAssertionHandler: () => void = () => {};
   #stopping: Promise<void> | null = null;
-  /** Makes a running `stop` give up waiting for the services to flush, or for the transfer of leadership. */
+  /** Makes a running `stop` give up waiting for the services to finish their work, or for a transfer of leadership. */
   #interruptStop: () => void = () => {};
   #isKilled = false;
-  /** True once calls are refused. `stop` sets it only after the services have flushed, because flushing makes calls. */
+  /** True once calls are refused. `stop` first lets the services finish their work, because they need to make calls. */
   #isClosed = false;
   /** The next incarnation must start from a snapshot that covers this index. 0 if there is no such requirement. */
   #needs: Index = 0;
@@ -230,7 +231,7 @@ export class WorkerNode implements LogService {
     options: WorkerSettings,
     { clock = systemClock, bundle, execArgv }: WorkerOverrides = {},
   ): Promise<WorkerNode> {
-    workerTiming(options); // throws for invalid options now; the core would check them only when a scribe answers
+    workerTiming(options); // called only to throw for invalid options; the core checks them only once a scribe answers
     checkServerRuntime();
     const given = options.machine;
     const tables = [options.services ?? {}, (isEngine(given) && given.services) || {}, builtIn];
@@ -436,9 +437,11 @@ export class WorkerNode implements LogService {
 
   /**
    * Stops the worker in an orderly way. First the services finish their work, and then calls are refused with CLOSED. A
-   * leader then transfers its leadership. Another major version of Node.js might replay the log differently. So unless
-   * a worker on the same major version takes over, the leader first takes a snapshot, which may take up to 25 s. The
-   * port is free when this resolves.
+   * leader then transfers its leadership. The port is free when this resolves.
+   *
+   * Unless a worker on the same major version of Node.js takes over, the leader first takes a snapshot, which may take
+   * up to 25 s. The snapshot spares the next leader a replay of the log, which might give different results on another
+   * major version.
    * @example await worker.stop();
    */
   stop(): Promise<void> {
@@ -593,8 +596,9 @@ export class WorkerNode implements LogService {
   }
 
   /**
-   * Restarts or gives up after an incarnation has ended. If it ended in order to restart from a snapshot, `dropped` is
-   * the index that the snapshot must cover. Otherwise `dropped` is 0.
+   * Called when an incarnation has ended. Starts the next incarnation, or gives up.
+   * @param dropped If the incarnation ended in order to restart from a snapshot, the index that the snapshot must
+   * cover. Otherwise 0.
    */
   #ended(cause: unknown, dropped: Index): void {
     const appliedIndex = this.#current?.driver?.applied ?? 0;

@@ -59,9 +59,11 @@ export interface BareWorkerOptions extends ServerOptions, BatchLimits {
   readonly services?: Readonly<Record<string, ServiceFactory>> | undefined;
   /**
    * The leader takes a snapshot when the log has grown by this many bytes since the last snapshot: 1 MiB or more, or 0
-   * for never. It takes a snapshot earlier if disk space runs low. Out-of-line values that are still in use count for
-   * less: each MiB of a value, rounded up, counts as at most 64 KiB. The state machine must have `snapshot` and
+   * for never. It takes a snapshot earlier if disk space runs low. The state machine must have `snapshot` and
    * `restore`.
+   *
+   * A snapshot cannot free the space of out-of-line values that are still in use, so these count for less: each MiB of
+   * such a value, rounded up, counts as at most 64 KiB.
    * @defaultValue 256 MiB
    */
   readonly snapshotLogBytes?: number | undefined;
@@ -130,7 +132,10 @@ export interface WorkerIncarnationOptions extends Omit<WorkerSettings, 'transpor
   readonly proposals: ProposalLimits;
   readonly settings: SettingsLease;
   readonly readiness: Pick<Readiness, 'whyNot' | 'settledIndex'>;
-  /** The state machine must start from a snapshot that covers this index, as scribes have dropped older entries. */
+  /**
+   * The state machine must start from a snapshot that covers this index, usually because the scribes have dropped the
+   * log up to there. 0 if there is no such requirement.
+   */
   readonly needs: Index;
   readonly loggedClock: LoggedClock;
   /** History of state machine crashes, shared by all incarnations of this worker. */
@@ -144,7 +149,7 @@ export interface WorkerIncarnationOptions extends Omit<WorkerSettings, 'transpor
   readonly service: LogService;
   /**
    * Called when the incarnation has stopped, because its state machine crashed or must start again from a snapshot.
-   * The worker can then start a new incarnation with this value of `needs`.
+   * @param needs The option `needs` for the next incarnation, if the worker starts one.
    */
   ended(cause: unknown, needs: Index): void;
 }
@@ -154,7 +159,10 @@ const MIN_SNAPSHOT_LOG_BYTES = 1024 * 1024;
 
 const DEFAULT_RETAIN_MILLIS = 24 * 60 * 60 * 1000;
 
-/** Returns how long the scribes keep the log that a snapshot covers, in bytes of later log and in milliseconds. */
+/**
+ * Returns when the scribes drop the log that a snapshot covers: once the log has grown by `bytes` since the snapshot,
+ * or `millis` after the snapshot.
+ */
 export const retentionOf = ({
   snapshotLogBytes,
   retainLogBytes = Math.ceil((snapshotLogBytes || DEFAULT_SNAPSHOT_LOG_BYTES) / 4),

@@ -18,9 +18,9 @@ const FINAL: readonly ErrorCode[] = ['SNAPSHOT_REFUSED', 'CODE_MISSING'];
 export type RestartDecision = { readonly needs: Index } | { readonly whyNot: string };
 
 /**
- * Decides whether the worker restarts. The worker must then restore a snapshot that covers the log index `needs`, which
- * is 0 if there is no such requirement. If the state machine keeps crashing at the same log entry, this function also
- * makes the worker stop before that entry.
+ * Decides whether the worker restarts. If the state machine keeps crashing at the same log entry (a poison entry), this
+ * function also tells `poison` to stop the worker before that entry.
+ * @param needs - The log index that the snapshot for the restart must cover, or 0 if there is no such requirement.
  */
 export function decideRestart(
   cause: unknown,
@@ -38,19 +38,22 @@ export function decideRestart(
 }
 
 /**
- * A second crash within this time raises an alarm. A single crash does not, because it can be routine: the engine of a
- * deposed leader must always restart.
+ * A second crash within this time raises an alarm. A single crash does not, because it can be routine: when a leader
+ * that runs an engine is deposed, that engine must always restart.
  */
 const LOOP_MILLIS = 10 * 60_000;
-/** Back off after this many crashes in quick succession. It takes fewer crashes to identify a poison entry. */
+/**
+ * The worker waits for BACKOFF_MILLIS once it has crashed this many times in a row, each within QUICK_MILLIS of the
+ * restart. `CrashHistory` identifies a poison entry in fewer crashes, so the wait does not delay that.
+ */
 const MAX_QUICK_CRASHES = 8;
 const QUICK_MILLIS = 2000;
 const BACKOFF_MILLIS = 3000;
 
 /**
- * Raises an alarm when a worker loses its state repeatedly. The worker's port is closed during each restart, so in a
- * tight crash loop its status could not be requested. In such a loop the worker therefore backs off: it waits with its
- * port open before it rebuilds the state.
+ * Raises an alarm when a worker loses its state repeatedly, and slows down a tight crash loop. The worker's port is
+ * closed during each restart, so in such a loop nobody could ask for its status. The worker therefore backs off: it
+ * waits with its port open before it rebuilds the state.
  */
 export class CrashLoop {
   readonly #alarms: Alarms;
@@ -69,7 +72,8 @@ export class CrashLoop {
   }
 
   /**
-   * Records a crash. `mayBackOff` is true only for engines: for a state machine, `CrashHistory` already ends any loop.
+   * Records a crash. `mayBackOff` is true only for an engine. A state machine needs no back-off, because
+   * `decideRestart` already ends its crash loops.
    */
   crashed(cause: unknown, mayBackOff: boolean): void {
     const now = this.#clock.now();

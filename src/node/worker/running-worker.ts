@@ -39,11 +39,11 @@ export interface RunningWorker {
   restart(cause: unknown, needs: Index): void;
 }
 
-/** The part of `ReplayGuard` that the host of an engine needs. */
+/** What the host of an engine needs of `ReplayGuard`, which halts a worker whose state differs from the leader's. */
 export interface EngineGuard {
   /**
-   * Reports that the engine's state differs from the state hash in `entry`. `what` describes the part that differs, and
-   * must not contain user data.
+   * Reports that the engine's state does not match the state hash that the leader has logged at the index `entry`.
+   * `what` describes the part that differs, and must not contain user data.
    */
   engineDiffers(entry: Index, what: string): void;
 }
@@ -77,7 +77,11 @@ export interface StateHost
   asThread(): MachineHost;
   /** Loads the program for `code`; resolves with null for an engine. Rejects with CODE_MISSING. */
   programOf(code: MachineCode): Promise<Program | null>;
-  /** Called once, before the first batch. `start`: the snapshot from which the state was restored. */
+  /**
+   * Called once, before the first batch.
+   * @param start - The snapshot from which the state was restored, if any.
+   * @param services - Passes the state machine's reports and changes of its code on to the worker's services.
+   */
   begin(worker: RunningWorker, start: SnapshotBase | null, services: MachineHost['observer'], guard: EngineGuard): void;
   /** Called when the role or the leader may have changed. */
   changed(): void;

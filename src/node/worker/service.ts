@@ -35,14 +35,16 @@ export interface Service {
    * Otherwise return the reason why not. Those commands and all later ones then wait until `worker.resumeWrites` is
    * called. A command that reaches its deadline first fails with DEADLINE_BEFORE_SEND and that reason.
    *
-   * Commands with `evenIfFull` bypass this hook. Many commands may be admitted before the service sees their effect in
-   * `applied`, so a hard limit must be enforced in the state machine.
+   * Commands that were proposed with the option `evenIfFull` bypass this hook. A hard limit must be enforced in the
+   * state machine, because the hook may admit many commands before the service sees their effect in `applied`.
    */
   admit?(bytes: number): string | null;
   /**
    * Called after entries were applied, before their callers are answered. `report` is the value that
-   * `StateMachine.report` returned under this service's name, if any. If the state machine requires this service, the
-   * service is not created until there is a report for it, and the first call of this hook delivers that report.
+   * `StateMachine.report` returned under this service's name, if any.
+   *
+   * A service that is listed in `StateMachine.requiredServices` is not created until the state machine has made a
+   * report for it. The first call of this hook delivers that report.
    */
   applied?(report: unknown): void;
   /** Called when the service starts, and whenever this worker's leadership or the configuration may have changed. */
@@ -73,7 +75,10 @@ export interface Service {
 export interface Caller {
   /** For how many milliseconds the caller waits for the answer. */
   readonly timeoutMillis: number;
-  /** Aborted if the caller is gone. All queries of a connection share this signal, so listen with `onAbort`. */
+  /**
+   * Aborted if the caller is gone. All queries of a connection share this signal, and many listeners on one signal are
+   * slow. So use `onAbort` from `scriptorium/service` instead of `addEventListener`.
+   */
   readonly signal?: AbortSignal | undefined;
 }
 

@@ -126,8 +126,8 @@ export class Services {
   }
 
   /**
-   * Refuses a proposal, makes it wait, or passes it to the driver. Synthetic load never waits, because no service sees
-   * it.
+   * Refuses a proposal, makes it wait until the services admit it, or passes it to the driver. The synthetic load of a
+   * benchmark never waits, because no service sees it.
    */
   propose(proposal: Proposal): void {
     const { options, driver, host } = this.#worker;
@@ -170,9 +170,9 @@ export class Services {
   }
 
   /**
-   * The services that new code must still require, which are the built-in services that store data blobs. Only such a
-   * service can say which data blobs an entry needs. If an upgrade removed it, an archive that is still catching up
-   * would copy the older entries without their data blobs.
+   * The services that a code upgrade must not drop from `requiredServices`: the built-in services that store data
+   * blobs. Only such a service can say which data blobs an entry needs. Without it, an archive that is still catching
+   * up would copy the older entries without their data blobs.
    */
   get indispensable(): readonly string[] {
     const { serviceTable } = this.#worker.options;
@@ -234,8 +234,8 @@ export class Services {
     const { driver, host } = this.#worker;
     const { memory } = host;
     const refusal = isFull(memory) ? memoryFull(memory) : isSynthetic ? syntheticRefusal(this.#snapshots.status) : null;
-    // Only the leader returns the refusal. Other workers answer "not leader" immediately, even during an election. The
-    // command must not wait for the election, because this worker would have to refuse it after winning.
+    // Only the leader returns the refusal. Other workers answer "not leader" immediately, even during an election, when
+    // a command would normally be queued. Queuing is pointless here: this worker would refuse the command if it won.
     return refusal === null || driver.core.role === 'leader' ? refusal : driver.notLeader();
   }
 
@@ -255,7 +255,7 @@ export class Services {
 
   /**
    * Returns the archive as a source of cold data blobs; null if there is no archive. While the archive's service is
-   * down, reads fail with UNREACHABLE, so that a reader does not conclude that the data blobs are lost.
+   * down, returns a source whose reads fail with UNREACHABLE. Null would make a reader think the data blobs are lost.
    */
   coldTier(): ColdTier | null {
     let tier: ColdTier | null | undefined;
@@ -432,7 +432,9 @@ function syntheticRefusal({ logBytes, failures, lastError }: SnapshotsStatus): S
 
 /**
  * Throws BAD_OPTION for an implausible catalog. A mistake would be costly, because the scribes permanently delete the
- * data blobs that a catalog leaves out. `open` lists the data blobs that are open for out-of-line values.
+ * data blobs that a catalog leaves out.
+ * @param open - The data blobs that this worker knows to receive out-of-line values after `catalog.index`. The catalog
+ * must not declare any of them dead.
  */
 function checkCatalog(catalog: DataBlobCatalog, open: readonly number[]): void {
   const refusal = (why: string) =>

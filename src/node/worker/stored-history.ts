@@ -144,8 +144,8 @@ export class HistoryOnScribes implements StoredHistory {
     const configuration = this.#known.configuration();
     const statuses = await this.#peers.scribes(this.#known.members.memberAddresses);
     const links = this.#at(statuses.map(({ address }) => address));
-    // Wait for all scribes, not just a quorum. A scribe is permitted to delete cold blobs only if it is in the result,
-    // so the slowest scribe would otherwise keep them forever.
+    // Wait for all scribes, not just a quorum. The caller lets a scribe delete cold data blobs (`release`) only if the
+    // scribe is in the result. If the slowest scribe were always left out, it would keep them forever.
     const answers = await listDataBlobsOfAll(links);
     return statuses.flatMap(({ address, status }) => {
       const link = links.find((peer) => peer.address === address);
@@ -164,9 +164,9 @@ export class HistoryOnScribes implements StoredHistory {
   }
 
   /**
-   * Lists the data blobs of at least `enough` scribes, a number so high that they include a member of every quorum.
-   * First asks a quorum to keep all committed out-of-line values. So at least one of the listed scribes has the last
-   * bytes of each data blob.
+   * Lists the data blobs of so many voters that every quorum includes one of them. That number is returned as `enough`.
+   * Before the listing, a quorum confirms that it keeps all committed out-of-line values. One member of that quorum is
+   * then among the listed scribes, so the listing shows each data blob at its full size.
    */
   async #listDataBlobs(): Promise<{ readonly answers: readonly DataBlobList[]; readonly enough: number }> {
     const holders = this.#voters;

@@ -3,6 +3,9 @@
  * function creates. If a hook throws, hangs or returns an invalid result, an alarm is raised, the worker continues, and
  * every query still gets an answer or an error.
  *
+ * A service follows the state through reports. A report is a value that the state machine computes for the service
+ * after applying entries, and that the service receives in its hook `applied`.
+ *
  * If a failure may have made the service miss a change of the state, its answers can no longer be trusted. That
  * instance of the service is then stopped, and the factory creates a new instance a second later.
  */
@@ -24,7 +27,10 @@ import type { Caller } from './service.ts';
 
 const RESTART_MILLIS = 1000;
 const RETRY_MILLIS = 250;
-/** Longest sleep before a `wakeAt` time is checked again. The scribes' clocks, which set the log's time, may jump. */
+/**
+ * With `wakeAt`, a service asks to be woken at a time on the log's clock. That clock follows the scribes' clocks, which
+ * may jump. So the timer sleeps at most this long, and then checks the time again.
+ */
 const MAX_SLEEP_MILLIS = 10_000;
 /**
  * A call of the hook `wake` or `liveDataBlobs` counts as hanging after this time. A call of `read` counts as hanging
@@ -86,6 +92,7 @@ export class SupervisedService {
   #lastHooks: BuiltInService | null = null;
   /** The state machine's latest report for this service; null if there is none, or it is out of date. */
   #report: { readonly value: unknown } | null = null;
+  /** True while `start` waits for a report before it creates an instance. */
   #awaitsReport = false;
   /** Why and since when `admit` has been refusing commands; null if its last call admitted them. */
   #refusal: { readonly why: string; readonly since: number } | null = null;
@@ -112,7 +119,7 @@ export class SupervisedService {
     return new ScriptoriumError('NO_LEADER', `the service ${this.name} of this worker ${why}; retry`);
   }
 
-  /** Whether the service had this hook when it last ran. If it has never run, a required service is assumed to. */
+  /** Whether the service had this hook when it last ran. For a service that has never run, returns `isRequired`. */
   mayHave(hook: keyof BuiltInService): boolean {
     return this.#lastHooks === null ? this.isRequired : this.#lastHooks[hook] !== undefined;
   }
@@ -180,8 +187,9 @@ export class SupervisedService {
   }
 
   /**
-   * Offers a query to the service. Returns null if the query is not for this service. While the service is down, all
-   * queries are rejected: any of them might be for the service, and the state machine could answer it wrongly.
+   * Offers a query to the service. Returns null if the query is not for this service. While a service with a `read`
+   * hook is down, every query is rejected. Only that hook can tell which queries are for the service, and the state
+   * machine could answer such a query wrongly.
    */
   read(query: Uint8Array, caller: Caller): Promise<Uint8Array> | null {
     const { hooks } = this;
@@ -349,7 +357,8 @@ export class SupervisedService {
   }
 
   /**
-   * Rejects overdue reads. Each connection has a limit on open queries, so hanging reads would eventually block it.
+   * Rejects overdue reads. A connection may have only a limited number of open queries, so reads that never end would
+   * eventually block the connection.
    */
   #endHangingReads(): void {
     const now = this.#parts.clock.now();
@@ -368,8 +377,8 @@ export class SupervisedService {
   }
 
   /**
-   * Calls the hook, and returns a validated JSON copy of its result. Unlike the original, the copy cannot throw when it
-   * is serialized later. A status is also limited in size, so that it fits in a frame.
+   * Calls the hook, and returns a validated copy of its result, made through JSON. The original might throw when it is
+   * serialized later, but the copy cannot. The result of `status` is also limited in size, so that it fits in a frame.
    */
   #dataOf<Data>(hook: 'status' | 'metrics', shape: Rule): Data | undefined {
     try {
@@ -388,8 +397,8 @@ export class SupervisedService {
 }
 
 /**
- * The timer that implements `wakeAt`. On the leader, it calls `ring` when the log's clock (`loggedMillis`) reaches the
- * requested time, and retries until `ring` succeeds.
+ * The timer that implements `wakeAt`. On the leader, it calls `ring`, which runs the service's hook `wake`, when the
+ * log's clock (`loggedMillis`) reaches the requested time. It retries until `ring` resolves with true.
  */
 class Waker {
   readonly #clock: Clock;

@@ -98,7 +98,8 @@ export async function startAdminServer(options: AdminOptions): Promise<AdminServ
     port.admit(socket);
     request.resume();
     const page = await answer(request, options, unauthenticated.has(socket));
-    port.dismiss(socket); // otherwise a client that never reads the response would occupy a connection forever
+    // Make the connection evictable again. Otherwise a client that never reads the response would occupy it forever.
+    port.dismiss(socket);
     return responseOf(page, method);
   });
   const server = createServer({ maxHeaderSize: MAX_HEADER_BYTES }, listener);

@@ -25,8 +25,8 @@ const dashboardOf = (overview: () => Promise<Overview>) => async (): Promise<Das
 
 /**
  * An additional listener in the worker's process, such as an HTTP port for clients, that has its own status and
- * metrics. It cannot be one of the worker's services: those restart when the worker rebuilds its state, and the port
- * stays open.
+ * metrics. Such a listener is not a service of the worker, because services restart when the worker rebuilds its
+ * state, whereas the port must stay open.
  */
 interface ReportingPort {
   status(): object;

@@ -1,6 +1,6 @@
 /**
- * The paths of the admin pages, and the type of an HTTP response with such a page. Both the admin server and the
- * handler that serves these pages in an application's own HTTP server use them.
+ * The paths of the admin pages, and the type of an HTTP response with such a page. They are shared by the two places
+ * that serve these pages: the admin server, and the handler that an application can add to its own HTTP server.
  */
 
 /** The liveness and readiness probes, as Kubernetes uses them. They are served without authentication. */

@@ -17,8 +17,8 @@ import { type Page, pageOf, plain } from './page.ts';
 /** Supplies the data that the pages show. nodes.ts implements it for scribes, workers and nodes. */
 export interface Answers {
   /**
-   * The `host:port` at which other servers reach this server. Without TLS, the admin server checks a request's `Host`
-   * header against a list of known names, which includes the host of this address.
+   * The `host:port` at which other servers reach this server. Without TLS, the admin server accepts only certain names
+   * in a request's `Host` header. The host of this address is one of those names.
    */
   readonly advertised?: string;
   /** Returns the reason why the server cannot do its work, as text; null if it can. */

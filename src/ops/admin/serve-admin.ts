@@ -31,8 +31,8 @@ const SERVER = rule(
 export async function serveAdmin(server: WorkerNode, options: ServeAdminOptions): Promise<AdminServer> {
   checkArgument('server', server, SERVER);
   checkOptions(options);
-  // Load the server lazily. Client programs import this file through the package's root and may be bundled, but the
-  // dashboard's code finds its files by a path that does not exist in a bundle.
+  // Load the admin server only now. Client programs import this file through the package's root, and may be bundled. A
+  // static import would load the dashboard's code there, which looks for its files at a path that a bundle lacks.
   const [{ startAdminServer }, { adminOfWorker }] = await Promise.all([
     import('./admin-server.ts'),
     import('./nodes.ts'),

@@ -4,7 +4,7 @@
  *
  * An object is written whole and never appended to. docs/internals/archive-format.md has the details of each kind:
  * - A segment holds consecutive committed batches of the log. It is unrelated to the segment files of a journal.
- * - A snapshot is a small head object with the manifest, plus parts that hold the snapshot's blocks.
+ * - A snapshot is stored as several objects: a small head with the manifest, and parts with the snapshot's blocks.
  * - Bundles and data blobs are copies of the blobs that segments and snapshots refer to.
  * - A pointer is an empty object whose name helps to find a snapshot, or the start of the log.
  * - The writer lock names the one leader that may write.
@@ -181,11 +181,12 @@ export class Archive {
 
   /**
    * Checks that a starting point for restores has not been lost. The starting point is the snapshot at `index`, or for
-   * index 0 the segment with entry 1. Rejects with RANGE_GONE if that object is gone while its pointer still exists.
+   * index 0 the segment with entry 1. Its pointer shows that it should exist. So this method rejects with RANGE_GONE if
+   * the pointer exists, but the starting point does not.
    */
   async checkStart(index: number, signal?: AbortSignal): Promise<void> {
-    // Retention may be running concurrently. It deletes the pointer first and then the object, so check the object
-    // first and then the pointer. A regular deletion then never looks like a loss.
+    // Retention may be running concurrently. It deletes the pointer first and then the starting point, so check them in
+    // the opposite order. A regular deletion then never looks like a loss.
     if ((await this.lister(signal).hasStart(index)) || !(await this.has(startKey(index), signal))) return;
     const what = index === 0 ? 'the beginning of the log' : `the snapshot of entry ${index}`;
     throw new ScriptoriumError(
@@ -243,7 +244,7 @@ export class Archive {
       if (bytes.length < length) throw tooShort();
       return bytes;
     } catch (error) {
-      // A wrong encryption key looks like a damaged block. The object's head shows which of the two is the cause.
+      // A wrong encryption key looks like a damaged block. `#checkHead` throws WRONG_KEY if the key is the cause.
       await this.#checkHead(key, signal);
       throw error;
     }
@@ -261,8 +262,8 @@ export class Archive {
   }
 
   /**
-   * Writes a worker's mark, which is an empty object. The leader looks for the mark to check that it and the worker use
-   * the same store.
+   * Writes an empty object that is named after a worker's incarnation. If the leader finds this "mark" in its own
+   * store, it knows that the worker uses the same store. It is unrelated to the mark of a state hash.
    */
   async putMark(incarnation: string, signal?: AbortSignal): Promise<void> {
     await this.#guard?.();

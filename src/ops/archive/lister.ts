@@ -30,9 +30,9 @@ import type { List, StoredObject } from './store/store.ts';
 const MAX_SEGMENTS = 10_000_000;
 /**
  * How many segment names to list beyond the end of a generation. After a change of leader, the segments of the old and
- * the new leader can overlap. Segments sort by their last index, so a long segment that starts inside the generation
- * may be listed after short segments that start beyond it. `usually` is normally enough to find the long segment. If
- * the generation still seems to have a hole, `atHole` applies.
+ * the new leader can overlap, and segments sort by their last index. For example, if a generation ends at entry 100,
+ * the segment 90-150 that it needs is listed after the segments 110-119 and 120-129. So `generations` lists `usually`
+ * further names. If entries of the generation are still missing then, it lists up to `atHole` further names.
  */
 const NAMES_AHEAD = { usually: 16, atHole: 100_000 };
 
@@ -71,8 +71,8 @@ export class Lister {
   }
 
   /**
-   * Returns the content size in bytes, by id, of each data blob in `ids` that the archive has. To skip long stretches
-   * of other data blobs, the listing restarts at the next id in `ids` after PAGE_NAMES names without a match.
+   * Returns the content size in bytes, by id, of each data blob in `ids` that the archive has. The ids may lie far
+   * apart. So after PAGE_NAMES names in a row that are not in `ids`, the listing skips ahead to the next wanted id.
    */
   async dataBlobsAmong(ids: readonly number[]): Promise<Map<number, number>> {
     const wanted = ids.toSorted((one, other) => one - other);
@@ -98,9 +98,12 @@ export class Lister {
   }
 
   /**
-   * Yields the snapshots up to `until`, or all snapshots, newest first. A store lists names only in ascending order. So
-   * each snapshot has a pointer: an empty object whose name sorts newest first. For each pointer, this method lists the
-   * snapshots from that pointer up to the previous, newer pointer. That also finds a snapshot whose pointer is lost.
+   * Yields the snapshots up to `until`, or all snapshots, newest first.
+   *
+   * A store lists names only in ascending order. So each snapshot has a pointer: an empty object whose name sorts
+   * newest first. The pointers only say where to list. With pointers at 900 and 500, this method lists the snapshots
+   * from 900 on, then those from 500 to 899, and then those below 500. That also finds a snapshot whose pointer is
+   * lost.
    */
   async *snapshotsUntil(until?: Until): AsyncGenerator<SnapshotName, void> {
     const pointers = this.#parsed(...beforePointersUntil(until), parsePointerKey);
@@ -171,11 +174,11 @@ export class Lister {
   }
 
   /**
-   * Yields the generations from the snapshot `first`, which must have all its parts, to the end of the archive. If
-   * `first` is null, starts at the beginning of the archive. Always yields at least one generation.
+   * Yields the generations from the snapshot `first` to the end of the archive. Always yields at least one generation.
+   * `first` must have all its parts. If it is null, the first generation starts at the beginning of the archive.
    *
-   * Snapshots at or before `until` do not end a generation. So the first generation reaches `until`, even if such a
-   * snapshot is added during the listing.
+   * A generation normally ends at the next complete snapshot, but snapshots at or before `until` do not end one. So the
+   * first generation reaches `until`, even if such a snapshot is added during the listing.
    *
    * A segment or snapshot that belongs to two generations is represented by the same JavaScript object in both.
    */
@@ -196,8 +199,8 @@ export class Lister {
         }
       };
       listed = listed.filter(({ lastIndex }) => lastIndex >= from);
-      // A snapshot is archived after the segments that it covers. So a listing made after `next` was seen includes all
-      // segments up to `next`.
+      // A snapshot is archived after the segments that it covers, so all segments up to `next` exist by now. But the
+      // listing of segments may have begun before they were added, so refresh it.
       log.refresh();
       await listAhead(NAMES_AHEAD.usually);
       if ((coverAfter(listed, from).at(-1)?.lastIndex ?? from) < end) await listAhead(NAMES_AHEAD.atHole);

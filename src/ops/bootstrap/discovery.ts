@@ -31,9 +31,11 @@ function answerOf(scribe: ScribeNode): Answer {
 /**
  * Waits until the peers have formed a cluster that this worker may lead, and returns the id of that cluster.
  *
- * `beside` is the scribe in the same node, or null if the worker runs alone. `whyNotBegin` is called only while the
- * cluster has never had a leader. As long as it returns a reason, the worker keeps waiting. The result's `localHost` is
- * this machine's IP address on the connection to a peer, if a peer was queried.
+ * The result's `localHost` is this machine's IP address on the connection to a peer, if a peer was queried.
+ *
+ * @param beside the scribe in the same node, or null if the worker runs alone.
+ * @param whyNotBegin an additional condition for a cluster that has never had a leader. The worker keeps waiting as
+ *   long as this function returns a reason.
  */
 export async function findCluster(
   peering: Peering,
@@ -66,10 +68,13 @@ export async function findCluster(
 }
 
 /**
- * Checks that the peers still belong to the cluster of `worker`, and raises an alarm for peers that do not. `count` is
- * the total number of peers. Returns an error if a majority of them belongs to one other cluster, and null otherwise.
- * That happens, for example, after all scribes were wiped and have formed a new cluster. No peer is queried while the
- * worker is ready and all peers are members.
+ * Checks that the peers still belong to the cluster of `worker`, and raises an alarm for peers that do not. No peer is
+ * queried while the worker is ready and all peers are members.
+ *
+ * Returns an error if a majority of the peers belongs to one other cluster, for example because all scribes were wiped
+ * and have formed a new cluster. Otherwise returns null.
+ *
+ * @param count the total number of peers, including this node's own scribe.
  */
 export async function whyLeftBehind(peering: Peering, worker: WorkerNode, count: number): Promise<Error | null> {
   const { clusterId, configuration, links } = worker.status();

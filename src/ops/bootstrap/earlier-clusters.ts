@@ -11,8 +11,11 @@ import { clustersAt } from '../operator/archive/open.ts';
  * `url` cannot be read, or holds the history of a cluster that is not in `confirmed`.
  *
  * To start empty anyway, the operator lists the ids of the earlier clusters. A simple yes/no option would be unsafe: if
- * it were left in a configuration file, it would also apply to the next loss. `restoring` is the command and
- * `confirming` is the option that the returned message recommends.
+ * it were left in a configuration file, it would also apply to the next loss.
+ *
+ * @param confirmed The ids that the operator has listed.
+ * @param restoring The command for a restore, which the returned message recommends.
+ * @param confirming The name of the option that lists the ids, also for the returned message.
  */
 export async function whyNotEmptyStart(
   url: string,

@@ -7,8 +7,10 @@
  * 1. When all peers report that they are blank, the scribe promises to join the cluster of exactly these uuids.
  * 2. When all peers report that same promise, the scribe formats its directory as a first member of that cluster.
  *
- * Step 1 alone would not be enough, because the peers answer at different times. The two steps together show that all
- * directories were blank at one moment. If some peer is already formatted, the scribe joins that peer's cluster.
+ * Step 1 alone would not be enough: the peers answer at different times, so they need not have been blank together.
+ * Step 2 shows that they were: each peer was blank from its pick until its promise, and all picks precede all promises.
+ *
+ * If some peer is already formatted, no new cluster is formed, and the scribe joins that peer's cluster.
  * See docs/decisions/0068-forming-by-peers-and-a-secret.md.
  *
  * This file only decides the next step, and does no I/O. src/embed/by-peers.ts drives the other files of the folder:
@@ -60,7 +62,7 @@ export type Step =
   | Wait
   /** Durably promise to join this cluster. */
   | { readonly kind: 'promise'; readonly cluster: ClusterFile }
-  /** Format the directory as a first member of this cluster, under the uuid that the scribe has picked. */
+  /** Found this cluster: format the directory as one of its first members, under the uuid that the scribe picked. */
   | { readonly kind: 'found'; readonly cluster: ClusterFile }
   /**
    * Format the directory as a non-voter of an existing cluster. The scribe takes a new uuid, because a blank disk must

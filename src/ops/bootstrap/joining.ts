@@ -18,15 +18,15 @@ import type { PeerWaiter } from './peer-waiter.ts';
 const DEADLINE_MILLIS = 3000;
 
 /**
- * Returns the next membership change that is needed to make the scribe `own` a member. It returns null if the scribe is
- * already a member or being added, and also if the scribe was removed on purpose. `isEmpty` says whether the scribe's
- * log is empty; a removed scribe still has its log.
+ * Returns the next membership change that is needed to make the scribe `own` a member. Returns null if the scribe is
+ * already a member or being added, and also if it was removed on purpose.
+ * @param isEmpty - Whether the scribe's log is empty. This tells a new scribe from a removed one, which has a log.
  */
 export function changeFor(own: ScribeMember, isEmpty: boolean, configuration: Configuration): MembershipChange | null {
   if (isMember(configuration, own.storageUuid)) return null;
-  // Look for a member with this scribe's id, which is an earlier disk of this scribe. `former` is the match among the
-  // current voters, and `joining` the match in the target of a running membership change. Match by address too,
-  // because a scribe that has moved keeps the id that was derived from its first address.
+  // Look for an earlier disk of this scribe: `former` among the current voters, and `joining` among the future voters
+  // of a running membership change. An earlier disk is a member with this scribe's id or, failing that, its address.
+  // The ids differ if the earlier scribe had moved to this address, because an id is derived from the first address.
   const [former, joining] = [configuration, configuration.target].map(
     (set) =>
       set?.scribes.find(({ scribeId }) => scribeId === own.scribeId) ??

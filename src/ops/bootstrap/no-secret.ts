@@ -33,8 +33,9 @@ function unlessFull(error: unknown): void {
 }
 
 /**
- * Prepares a start without a secret. It writes the marker `no-secret` for `takeFirstSecret`. It also writes a cluster
- * file, from which the command line learns the node's port, since that port may differ at each start.
+ * Prepares a start without a secret. Writes the marker `no-secret`, so that a later start with a secret signs the
+ * stored code (`takeFirstSecret`). Also writes a cluster file, from which the command line learns the node's port,
+ * since that port may differ at each start.
  */
 export async function runWithoutSecret(
   { names }: Peering,
@@ -67,8 +68,9 @@ export async function runWithoutSecret(
 
 /**
  * Prepares a start with a secret. If the node has run without a secret before, this signs the bundles that it has
- * stored. The worker refuses unsigned code, and it must run the stored code even to upgrade to new code. Nothing is
- * signed in a directory without the marker `no-secret`, such as a directory that was restored from an archive.
+ * stored. Deploying new, signed code would not be enough: the worker must run the stored code before it can upgrade.
+ *
+ * Nothing is signed in a directory without the marker `no-secret`, such as one that was restored from an archive.
  */
 export async function takeFirstSecret(
   peering: Peering,

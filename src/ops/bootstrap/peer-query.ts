@@ -2,8 +2,8 @@
  * The query by which a server finds out whether a peer is blank or belongs to a cluster. The caller needs only the
  * shared secret, from which all certificates are derived, and no cluster id.
  *
- * A query is a TLS connection. A formatted scribe needs no code to answer it, because its certificate names its
- * cluster. A blank scribe presents a certificate for `NO_CLUSTER`, and then sends its state as one line of JSON.
+ * A query is a TLS connection. The certificate of a formatted scribe names its cluster, so the TLS handshake is its
+ * whole answer. A blank scribe presents a certificate for `NO_CLUSTER`, and then sends its state as one line of JSON.
  */
 import { connect, type TLSSocket } from 'node:tls';
 import { setStallAwareTimeout, systemClock } from '../../base/clock.ts';

@@ -52,9 +52,11 @@ export class Peering {
   }
 
   /**
-   * Queries `peers` in parallel. An answer with an unexpected scribe id is accepted, because a scribe that has moved
-   * keeps its old id. But if that id belongs to another listed peer, the address has led to the wrong server, and the
-   * queried peer counts as silent.
+   * Asks `peers`, in parallel, whether they are blank or belong to a cluster (peer-query.ts).
+   *
+   * A peer may answer with another scribe id than expected, because a scribe that has moved keeps its old id. Such an
+   * answer is accepted, unless the id is that of another listed peer. In that case the address has led to the wrong
+   * server, and the queried peer counts as silent.
    */
   ask(peers = this.others): Promise<ReceivedAnswer[]> {
     return Promise.all(

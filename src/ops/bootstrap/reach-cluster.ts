@@ -12,9 +12,9 @@ import { ask, NO_CLUSTER } from './peer-query.ts';
 import { peersAt } from './peers.ts';
 
 /**
- * Queries the peers once. Returns the secret, a cluster file built from the peers' answers, and an `access` with an
- * admin's certificate. Rejects with UNREACHABLE if no peer answers as a member of a cluster, or if the peers belong to
- * different clusters.
+ * Queries the peers once. Returns the secret, a cluster file built from the peers' answers, and an `access` for
+ * connecting to the cluster as an admin. Rejects with UNREACHABLE if no peer answers as a member of a cluster, or if
+ * the peers belong to different clusters.
  */
 export async function askForCluster(peers: readonly string[], secretFile: string) {
   const secret = await Secret.read(secretFile);

@@ -95,10 +95,10 @@ export async function readVolume({ directory, allowBuffered }: Volume): Promise<
 
 /**
  * Runs the bootstrap until the directory is formatted, either for a new cluster or for the cluster of a peer.
- * `security` must have a certificate for `NO_CLUSTER`.
  *
- * `mayBeMissed` is true if no peers were given, so the scribe would form a cluster alone. But the peers may have been
- * left out by mistake, and this scribe may be a member of an existing cluster whose disk was wiped. So the scribe first
+ * @param security Must have a certificate for `NO_CLUSTER`, the cluster id of a scribe that has no cluster yet.
+ * @param mayBeMissed Whether an existing cluster may be missing this scribe, although it has no peers and would form a
+ * cluster alone. The scribe's disk may have been wiped, and its peers left out by mistake. If true, the scribe first
  * listens for a while, and forms no cluster as long as servers of an existing cluster connect to its address.
  */
 export async function form(

@@ -1,8 +1,8 @@
 /**
- * Reads and writes the blobs on one disk. A blob is a sequence of 4 KiB blocks, each with a checksum: a data blob, a
- * snapshot or a bundle of code. This is the main file of the folder. It is used by a running scribe
- * (src/node/scribe/blobs) and by the offline tools, and those callers decide which blobs to keep. Every block that is
- * read is checked against its checksum.
+ * Reads and writes the blobs on one disk. A blob is a data blob, a snapshot or a bundle of code. It is stored as a
+ * sequence of 4 KiB blocks, each with a checksum that is checked on every read. A "copy" is what this disk has of one
+ * blob. This is the main file of the folder. It is used by a running scribe (src/node/scribe/blobs) and by the offline
+ * tools, and those callers decide which blobs to keep.
  *
  * The blocks of a blob lie in one or both of two places:
  * - In the blob's own file, which holds the blocks, then their checksums, then a trailer. The checksums are salted with
@@ -95,9 +95,9 @@ class Copy {
 export type Finish = (id: BlobId) => Promise<void>;
 
 /**
- * The objects that must exist only once for each disk. That matters most for `KeptSegments`, which deletes every kept
- * segment for which it has no data blob registered. A second instance would therefore delete the data blobs that only
- * the first instance knows. The constructor does no I/O.
+ * The parts of `BlobFiles` that must exist only once for each disk. That matters most for `KeptSegments`, which deletes
+ * every kept segment in which it knows of no data blob. A second instance would therefore delete the data blobs that
+ * only the first instance knows. The constructor does no I/O.
  */
 export class BlobDisk {
   readonly folder: BlobFolder;
@@ -183,9 +183,10 @@ export class BlobFiles {
   }
 
   /**
-   * Writes a blob whose id is known only after its last piece. After that piece, it calls `written`, which must call
-   * `finish` with the id. If `written` does not call `finish`, the file is deleted. If `usesReserve` is true, the file
-   * takes over the disk space that is reserved for snapshots.
+   * Writes a blob whose id is known only after its last piece.
+   * @param usesReserve - If true, the file takes over the disk space that is reserved for snapshots.
+   * @param written - Called after the last piece. To keep the blob, it must call `finish` with the id. Otherwise the
+   * file is deleted.
    */
   async write(
     pieces: Pieces,
@@ -261,8 +262,9 @@ export class BlobFiles {
   }
 
   /**
-   * Checks a copy by reading all of it. After each piece it awaits the callback `read`, which can limit the rate. If
-   * `totals` is given, the content must have the size and the hash in `totals`. Rejects like the method `read`.
+   * Checks a copy by reading all of it. Rejects like `BlobFiles.read`.
+   * @param read - Called with the size of each piece that was read. It is awaited, so it can limit the rate.
+   * @param totals - If given, the size and the hash that the content must have.
    */
   async verify(id: BlobId, read: (bytes: number) => unknown = () => {}, totals?: Totals): Promise<void> {
     const path = this.#pathOf(id);
@@ -329,7 +331,7 @@ export class BlobFiles {
     await this.kept.load([...names, ...beside], (run) => !isDead(run.dataBlob) && this.#takes(run));
   }
 
-  /** Adds the run to the copy of its data blob. Returns false, and adds nothing, if the copy already has its blocks. */
+  /** Adds `run` to the copy of its data blob. Returns false, and adds nothing, if the copy has those blocks already. */
   #takes(run: Run): boolean {
     const copy = this.#copies.get(run.dataBlob) ?? new Copy(0);
     if (run.block + run.blocks <= copy.ownBlocks || copy.runAt(run.block) !== undefined) return false;

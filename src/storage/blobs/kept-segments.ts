@@ -7,6 +7,9 @@
  * 2. `save` writes the file `N.index`, which lists the values in the segment. Until then, only the log has that list.
  * 3. `sweep` deletes both files once none of the values is needed any more.
  *
+ * A block is "live" while it is still needed. A few live blocks can keep a whole segment on the disk. `victims` chooses
+ * such segments for compaction, which rewrites their live blocks elsewhere.
+ *
  * The caller must not let calls of the asynchronous methods overlap.
  */
 import { open, readdir, rm, stat } from 'node:fs/promises';
@@ -20,8 +23,10 @@ import { syncFolder } from './new-file.ts';
 import type { OpenFiles } from './open-files.ts';
 
 /**
- * A run is the part of a data blob that arrived in the log entry `index`. It is `blocks` blocks long, and begins at
- * block number `block` of the data blob. It is stored at byte `position` of `segment`, followed by its checksums.
+ * A run is the part of a data blob that arrived in one log entry.
+ * - `index`: the index of that entry.
+ * - `block`, `blocks`: the number of the run's first block in the data blob, and how many blocks the run has.
+ * - `segment`, `position`: the journal segment and the byte offset at which the blocks lie. Their checksums follow.
  */
 const RUN = struct({ dataBlob: u64, block: u32, blocks: u32, index: u64, segment: u32, position: u32 });
 export type Run = ValueOf<typeof RUN>;
@@ -48,7 +53,7 @@ const digitsOf = (segment: number): string => segment.toString(16).padStart(16, 
 const numbersIn = (names: readonly string[], pattern: RegExp): number[] =>
   names.flatMap((name) => pattern.exec(name)?.[1] ?? []).map((digits) => Number.parseInt(digits, 16));
 
-/** Returns the segment's size minus MAX_SPACE_FACTOR times the size of its live blocks. Negative if it is well used. */
+/** Returns the bytes by which the segment's file exceeds MAX_SPACE_FACTOR times its live blocks. May be negative. */
 function excessOf(segment: Segment): number {
   segment.liveBlocks ??= segment.runs.reduce((sum, { blocks }) => sum + blocks, 0);
   return segment.keptBytes - MAX_SPACE_FACTOR * BLOB_BLOCK_BYTES * segment.liveBlocks;
@@ -87,8 +92,8 @@ export class KeptSegments {
   }
 
   /**
-   * Reads the index files among `names`, without changing anything on the disk. `takes` is called for each saved run,
-   * and returns whether the run is still needed.
+   * Reads the index files among the file names `names`, without changing anything on the disk. `takes` is called for
+   * each saved run, and returns whether the run is still needed.
    */
   async load(names: readonly string[], takes: (run: Run) => boolean): Promise<void> {
     for (const segment of numbersIn(names, /^([\da-f]{16})\.index$/)) {
@@ -112,7 +117,7 @@ export class KeptSegments {
     this.#segments.set(segment, { runs: [], keptBytes: 0, ...this.#segments.get(segment), isSaved: false });
   }
 
-  /** Records a run. If its blocks have moved, `stale` is the run that describes their old place. */
+  /** Records a run. If its blocks were stored elsewhere before, `stale` is the run at that old place. */
   add(run: Run, stale?: Run): void {
     if (stale !== undefined) {
       this.drop([stale]);
@@ -149,7 +154,10 @@ export class KeptSegments {
     this.#unknown.clear();
   }
 
-  /** Deletes the kept segments that have no live run. If the journal still uses such a segment, only its hold ends. */
+  /**
+   * Deletes the kept segments that have no live run. If the journal still uses such a segment, this deletes only the
+   * empty `kept-N.log` and the index file, so that the journal may reuse the segment later.
+   */
   async sweep(): Promise<void> {
     const found = numbersIn(this.#hasStrays ? await readdir(this.#folder.directory) : [], KEPT);
     this.#hasStrays = false;

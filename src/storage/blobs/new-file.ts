@@ -17,7 +17,10 @@ import { ALIGNMENT, alignedIn, refusesDirectIo } from './open-files.ts';
 const MAX_UNSYNCED_BYTES = 2 * 1024 * 1024;
 /** Size of the stage: the aligned buffer in which bytes are collected, and which is written when it is full. */
 const STAGE_BYTES = 1024 * 1024;
-/** Direct writes are multiples of the largest page size, so that no page is written both directly and via the cache. */
+/**
+ * The length of a direct write is a multiple of this, the largest page size. No page is then written partly with direct
+ * I/O and partly through the page cache.
+ */
 const DIRECT_UNIT_BYTES = 64 * 1024;
 
 const stages = new BufferPool(4 * STAGE_BYTES);
@@ -40,7 +43,8 @@ export class NewFile {
   #syncedBytes = 0;
 
   /**
-   * If `isAllocated` is true, the file `temporary` exists already, and is overwritten to make use of its disk space.
+   * @param isAllocated - True if the file `temporary` exists already and holds reserved disk space. It is then
+   * overwritten in place, so that the write can use that space.
    */
   constructor(temporary: string, isAllocated: boolean) {
     this.#temporary = temporary;

@@ -1,10 +1,11 @@
 /**
  * Stores a scribe's objects on its disk. An object is a snapshot or a bundle of code, and consists of a blob
  * (blob-files.ts) and a label. The label is a metadata file with the object's size and hash. A snapshot's label also
- * holds its manifest and its verification. An object exists once its label is durable.
+ * holds its manifest and, once a worker has verified the snapshot, a record of that (the "verification"). An object
+ * exists once its label is durable.
  *
- * A snapshot may be used only after a worker has verified it and the verification is durable in the label. This class
- * drops unverified snapshots that have been superseded. The caller decides when to drop a verified snapshot.
+ * A snapshot may be used only after its verification is durable in the label. This class drops the unverified snapshots
+ * that newer snapshots have superseded. The caller decides when to drop a verified snapshot.
  */
 import { Semaphore } from '../../base/concurrency.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -120,10 +121,10 @@ export class ObjectStore {
   }
 
   /**
-   * Stores an object, and resolves when it is durable. An existing copy is replaced, but its verification is kept
-   * unless the new label has a later one. `labelOf` is called after the last piece has arrived. Rejects with
-   * BAD_SNAPSHOT if the label's size does not match the number of blocks. Also passes on the errors of `pieces` and of
-   * the file system.
+   * Stores an object, and resolves when it is durable. If the object already exists, its blob is replaced, and the
+   * later of the two verifications is kept. Rejects with BAD_SNAPSHOT if the size in the label does not match the
+   * number of blocks. Also passes on the errors of `pieces` and of the file system.
+   * @param labelOf - Returns the object's label. It is called after the last piece has arrived.
    */
   store(kind: ObjectKind, pieces: Pieces, labelOf: () => Label): Promise<void> {
     return this.files.write(pieces, kind === 'snapshot', async (finish, blocks) => {

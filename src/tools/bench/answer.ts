@@ -22,17 +22,22 @@ export interface Answer {
   readonly limit: Limit | null;
 }
 
-/** Student's t for 95 % confidence, indexed by the number of blocks into which `rangeOf` groups the seconds. */
+/**
+ * Student's t for 95 % confidence. `STUDENT[n]` is the value for a mean of n samples, so for n - 1 degrees of freedom.
+ * The first two elements are placeholders.
+ */
 const STUDENT = [0, 0, 12.71, 4.3, 3.18, 2.78, 2.57];
 /** A measurement of fewer seconds than this gets no confidence interval. */
 export const MIN_RANGE_SECONDS = 3;
 
 /**
- * Returns the 95 % confidence interval around `value`, or null if there is too little data. `seconds` holds the value
- * of the same metric in each second.
+ * Returns the 95 % confidence interval around `value`, or null if there is too little data.
  *
  * Adjacent seconds are not independent, because a slow fsync or another busy process affects several in a row. So the
  * seconds are grouped into a few long blocks, whose means are treated as independent (the method of batch means).
+ *
+ * @param value The result of the whole measurement, such as a rate or a p99 latency.
+ * @param seconds The same metric, measured separately for each second.
  */
 export function rangeOf(value: number, seconds: readonly number[]): Answer['range'] {
   const length = Math.min(seconds.length, STUDENT.length - 1);

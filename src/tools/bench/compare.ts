@@ -59,9 +59,10 @@ export const commonAnswers = (all: readonly Contender[]): Answer[][] =>
     .filter(({ length }) => length === all.length);
 
 /**
- * `failuresOf` requires each answer to reach a share of the baseline's answer. If the difference is within the noise,
- * that share is multiplied by this factor, so 0.9 becomes 0.45. The requirement is not dropped altogether, because a
- * single stall can make a confidence interval so wide that it overlaps any other.
+ * The regression check (`failuresOf`) requires each answer to reach a share of the baseline's answer, such as 0.9. If
+ * the two confidence intervals overlap, the difference may be noise, and the required share is multiplied by this
+ * factor: 0.9 becomes 0.45. Overlap alone is not enough to pass, because a single stall can make a confidence interval
+ * so wide that it overlaps any other.
  */
 const EXCUSED = 0.5;
 
@@ -69,7 +70,8 @@ const workOf = ({ run }: Contender): string => `${run.steps[0]!.load.workload} (
 
 /**
  * The regression check. Returns a message for each failure, or an empty list if all runs pass. A run fails if it is
- * inconclusive, if it measured another workload, or if an answer is below `share` (0 to 1) of the baseline's answer.
+ * inconclusive, or if it measured another workload than the baseline. It also fails if one of its answers is less than
+ * `share` (0 to 1) times as good as the baseline's.
  */
 export const failuresOf = (all: readonly Contender[], share: number): string[] =>
   all.flatMap((contender) => {
@@ -164,7 +166,7 @@ export function comparisonOf(all: readonly Contender[]): Page {
     const alone = run.answers.filter((answer) => !common.flat().includes(answer));
     return [
       ...(health === 'good' ? [] : [`${value.slice(2)}: ${note}.`]),
-      ...(headingOf(run) === heading ? [] : [`It was measured otherwise: ${headingOf(run)}.`]),
+      ...(headingOf(run) === heading ? [] : [`It was measured with a different setup: ${headingOf(run)}.`]),
       ...alone.map((answer) => `Not compared, as another run lacks it: ${answer.name}.`),
       ...warningsOf(run),
     ].map((warning) => `${name}: ${warning}`);

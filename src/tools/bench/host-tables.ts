@@ -17,7 +17,10 @@ const bandwidthOf = (link: LinkStats | null | undefined): string =>
 /** The column headings for the measurements of disks and links. */
 export const ALONE = ['disk p50', 'disk p99', 'disk bandwidth', 'round trip', 'link bandwidth'];
 
-/** Returns a cell for each column of ALONE. Each shows the slowest value that a commit quorum has to wait for. */
+/**
+ * Returns a cell for each column of ALONE. Each cell shows the value of the slowest scribe that a commit has to wait
+ * for. With a commit quorum of two, that is the second fastest scribe.
+ */
 export const quorumCells = (hardware: Hardware): string[] => [
   shown(quorumDisk(hardware, 'p50Micros'), formatMicros),
   shown(quorumDisk(hardware, 'p99Micros'), formatMicros),

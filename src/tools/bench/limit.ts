@@ -6,7 +6,8 @@
  * a large part of a call's latency. A slow stage of the write path is not enough evidence, because every stage is slow
  * when the processors are busy. If the evidence points to several resources or to none, the limit is `unknown`.
  *
- * The word "alone" marks a measurement of a disk or link that was taken before the load started.
+ * In this file, a `step` is one load together with its measurements. A disk's or link's speed "alone" is its speed as
+ * measured before the load started.
  *
  * A commit waits only for the fastest scribes that form a quorum, so the other scribes cannot be the bottleneck.
  * `lastOfQuorum` selects the slowest scribe of that quorum.
@@ -30,7 +31,7 @@ const KINDS = {
   leader: ["the leader's thread", 'a fast core to itself, and nothing else on its event loop'],
   scribes: ["the scribes' threads", 'fast cores to themselves'],
   machine: ['the state machine', 'commands that do less, or a fast core to itself'],
-  snapshots: ['snapshots', 'a free core for the copy of the state that takes them, or commands that do less'],
+  snapshots: ['snapshots', 'a free core for the thread that takes snapshots, or commands that do less'],
   log: ["the log's thread", 'more entries in each call, or a fast core to itself'],
   load: ['the load generator', 'more callers in processes of their own; the servers could take more'],
   unknown: ['cannot be told', ''],
@@ -54,9 +55,15 @@ export const limit = (kind: Limit['kind'], evidence: string): Limit => ({
 export const BUSY = 0.85;
 /** A thread that runs for this share of the time effectively has its own core, so more cores would not help it. */
 const OWN_CORE = 0.75;
-/** A host's processors are contended if the times that its threads wait for a processor add up to this share. */
+/**
+ * A host's processors are contended if its threads wait for a processor for this share of the time. The shares of all
+ * threads are added up, together with the share that the hypervisor took.
+ */
 const CONTENDED = 0.4;
-/** Throttling or a CPU quota counts as a limit if it blocks work for this share of the time. That ruins the p99. */
+/**
+ * Work may be held back for a share of the time, by a leader that lets a snapshot keep up or by a CPU quota. From this
+ * share on, that counts as the limit, because it ruins the p99.
+ */
 const HELD = 0.15;
 /**
  * A disk or link counts as saturated if its traffic is between `from` and `to` times its measured bandwidth. More
@@ -64,13 +71,13 @@ const HELD = 0.15;
  */
 const FULL = { from: 0.7, to: 1.6 };
 /**
- * A disk or link counts as the limit if its latency is at least this share of a call's latency. The share is below one
- * half because a call often waits for two writes: the one in progress, and then its own.
+ * A disk or link counts as the limit if its latency is at least this share of a call's latency. A call often waits for
+ * two writes: the one in progress, and then its own. So one write may be only half of a call that the disk limits.
  */
 const DOMINANT = 0.4;
 /** A disk stall explains a p99 latency if the stall lasted longer than this share of the p99. */
 const STALL = 0.7;
-/** Within one host, a round trip shorter than this is only the wake-up time of two threads, and is ignored. */
+/** A round trip within one host is ignored if it is shorter than this, because it only measures two thread wake-ups. */
 const WAKING_MICROS = 3000;
 
 interface Measured {
@@ -104,8 +111,9 @@ function limitsOnWritePath(step: Measured, hardware: Hardware, examine: typeof f
 }
 
 /**
- * Returns whether the processors of a host were saturated and its threads queued for them. The waiting time of the
- * thread `apart` is not counted, unless its process is the only one that was observed on that host.
+ * Returns whether the processors of a process's host were saturated, and threads queued for them.
+ * @param apart A thread whose waiting time is left out, to find out whether the other threads queued too. It is not
+ * left out if only one process was observed on the host.
  */
 function isContended({ utilization }: Measured, { host, processors }: Utilization, apart?: ThreadUse): boolean {
   const there = utilization.filter((it) => it.host === host);
@@ -185,14 +193,15 @@ function fullBandwidths(step: Measured, hardware: Hardware): Limit[] {
 }
 
 /**
- * Estimates the duration of a typical call (`call`), and the parts of it spent on applying, on the disk and on round
- * trips. All are in microseconds. `last` is the slowest scribe that a commit waits for.
+ * Estimates the duration of a typical call (`call`), and how much of it is spent in the state machine (`apply`), on the
+ * disk (`disk`) and on round trips (`trips`), all in microseconds. `last` is the slowest scribe of the quorum.
  */
 function partsOfCall(step: Measured, hardware: Hardware) {
   const { load, result, utilization } = step;
   const stages = utilization.find(({ roles }) => roles.includes('leader'))?.stages;
-  // A call's latency runs from when it was due, and its service time from when it was sent. If most callers are busy,
-  // calls are sent late because they queue behind earlier calls. That wait is only a symptom, so use the service time.
+  // A call's latency is counted from when the call was due, and its service time from when it was sent. The two differ
+  // if most callers are busy, because a due call then waits for a free caller. That wait is a symptom of the bottleneck
+  // and not its cause, so use the service time in that case.
   const inFlight = ((result.throughput / load.batch) * result.serviceMicros.p50) / 1e6;
   const { p50 } = inFlight > load.outstanding / 2 ? result.serviceMicros : result.latencyMicros;
   // For a closed loop with many callers, derive the mean latency from the throughput. Unlike p50, it includes stalls.
@@ -259,16 +268,18 @@ export function limitOf(step: Measured, hardware: Hardware): Limit {
     return limit('machine', `applying took ${formatMicros(apply)} ${ofCall}`);
   const known = Object.entries({ 'the disk': disk, 'round trips': trips, applying: apply }).filter(([, it]) => it > 0);
   const parts = known.map(([what, micros]) => `${what} took ${formatMicros(micros)}`).join(', ') || 'no part is known';
-  return limit('unknown', `nothing was seen to be used up, and ${ofCall}, ${parts}`);
+  return limit('unknown', `no resource was seen to be saturated, and ${ofCall}, ${parts}`);
 }
 
 /**
- * Explains why a load at a fixed rate (`step`) missed the latency goal `p99Micros`. `closed` is a closed-loop load of
- * the same calls, which shows the peak throughput.
+ * Explains why a load at a fixed rate missed its latency goal.
  *
  * The general analysis in `step.limit` can mislead here, for two reasons. First, it describes the median call, which
  * explains nothing if only the slowest calls missed the goal. Second, busy threads mean little far below the peak
  * throughput: a thread with spare time just processes more and smaller batches, so it looks busy at any rate.
+ * @param step The load that missed the goal.
+ * @param closed A closed-loop load of the same calls, which shows the peak throughput.
+ * @param p99Micros The goal for the p99 latency.
  */
 export function whyMissed(
   step: Measured & { limit: Limit },
@@ -292,5 +303,5 @@ export function whyMissed(
       : limit('disk-latency', `${times}; the disk of ${stalled.id} took up to ${formatMicros(stalled.cost)}`);
   const isNearPeak = step.result.throughput > closed.result.throughput / 2;
   if (p50 > p99Micros / 2 || (isNearPeak && !/unknown|latency/.test(kind))) return step.limit;
-  return limit('unknown', `short stalls, for which nothing accounts: ${times}`);
+  return limit('unknown', `short stalls with no known cause: ${times}`);
 }

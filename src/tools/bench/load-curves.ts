@@ -57,14 +57,15 @@ export function loadCurves(all: readonly CurvePoint[], percentile: string, unit:
 }
 
 /**
- * Each dot of a chart shows the median of all trials whose rates are within this factor of the dot's rate. A single
- * trial would be too noisy: trials are short, so one stall spoils a trial's p99.
+ * A dot of the chart shows the median latency of all trials with a similar rate: one that differs from the dot's rate
+ * by less than this factor. A single trial would be too noisy: trials are short, so one stall spoils a trial's p99.
  */
 const ALIKE = 1.15;
 
 /**
  * Returns a point for each fixed rate that the run tried. A point normally shows the median of similar trials (see
- * ALIKE). But if the run reports the rate as a result, the point shows the one trial that confirmed that rate.
+ * ALIKE). The exception is a rate that is one of the run's headline results (`run.answers`). Its point shows the one
+ * trial that confirmed that rate.
  */
 export function openPoints(run: BenchRun, percentile: 'p50' | 'p99'): CurvePoint[] {
   const chosenTimes = run.answers.filter(({ value }) => value > 0).map(({ time }) => time);

@@ -42,7 +42,8 @@ function seenIn(
   const first = Math.max(0, from - 1);
   const during = samples.slice(first, to);
   const max = (metric: (second: SystemSample) => number): number => Math.max(0, ...during.map(metric));
-  // We do not know when the slowest disk write happened. So mention it only for the outlier with the slowest call.
+  // Only the duration of the load's slowest disk write is known, not when it happened. So mention that write only for
+  // the outlier that contains the load's slowest call.
   const isLongest = result.perSecond.every(({ maxMicros }) => maxMicros <= longestMicros);
   const fsyncMicros = Math.max(0, ...utilization.map(({ stages }) => stages.fsync.maxMicros));
   const blockedMicros = max((second) => second.blockedMicros);

@@ -1,7 +1,7 @@
 /**
- * Measures, for `bench`, how long a write takes to reach a program that follows the log. The time runs from when a call
- * was due until the reader has received the call's last entry. One reader serves all loads of a run, because a new
- * reader would first have to catch up with the whole log.
+ * Measures, for `bench`, how long a write takes to reach a program that follows the log. The time runs from when the
+ * benchmark was due to make a call until the reader has received the call's last entry. A run consists of several
+ * loads. They share one reader, because a new reader would first have to catch up with the whole log.
  */
 import { EventEmitter, once } from 'node:events';
 import { isScriptoriumError } from '../../base/errors.ts';
@@ -12,7 +12,7 @@ import { sequenceOf } from '../load/workload.ts';
 
 export interface ReaderStats {
   readonly latencyMicros: Latencies;
-  /** The number of calls that never reached the reader. The latency of each counts until the reader stopped waiting. */
+  /** The number of calls that never reached the reader. Each is recorded as if it had arrived when the wait ended. */
   readonly unseen: number;
   /** The code of the error that stopped the reader, or null. */
   readonly error: string | null;

@@ -113,7 +113,8 @@ export const failedCalls = ({ errors }: Recorded): number => sum(Object.values(e
  *
  * A stall at the very end of a load can cost more than 5 % of the throughput, even if the system is not overloaded. So
  * 80 % of the rate is enough if the median latency is below 2.5 % of the load's duration. An overloaded system cannot
- * pass that way. If it is steadily 5 % too slow, the backlog grows, and a call halfway through already waits that long.
+ * pass that way, because its backlog keeps growing. If it is 5 % too slow in a load of 10 s, it is 0.25 s behind after
+ * 5 s. So the median call already waits for 2.5 % of the duration.
  */
 export const isKeptUp = ({ load: { rate, batch }, result }: BenchReport): boolean =>
   rate !== null &&

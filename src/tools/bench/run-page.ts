@@ -21,7 +21,7 @@ const MAX_LINES = 4;
 const featuredOf = (steps: readonly BenchReport[]): readonly BenchReport[] =>
   steps.length <= MAX_LINES ? steps : [...new Set([steps[0]!, bestOf(steps), steps.at(-1)!])];
 
-/** Makes the charts of p50 and p99 latency against throughput. Returns none unless there are at least two loads. */
+/** Makes the charts of p50 and p99 latency against throughput. Returns none if fewer than two loads got answers. */
 function curvesOf(steps: readonly BenchReport[]): Chart[] {
   const answered = steps.filter(({ result }) => result.acknowledged > 0);
   if (answered.length < 2) return [];
@@ -102,7 +102,7 @@ function overTime(steps: readonly BenchReport[], metric: 'acknowledged' | 'p99Mi
   };
 }
 
-/** Makes the charts of a sustained load. The load was measured in consecutive parts, which each chart joins. */
+/** Makes the charts of a sustained load. It was measured in consecutive parts, and each chart shows all of them. */
 function sustainedCharts({ steps, sustained }: BenchRun): Chart[] {
   const seconds = steps.flatMap(({ result }) => result.perSecond);
   const events = sustained?.dropSecond == null ? [] : [{ from: sustained.dropSecond, label: 'the step' }];
@@ -178,8 +178,8 @@ export function runPageOf(run: BenchRun): string {
       ...(run.sustained === undefined ? [stagesTable(run), outliersTable(steps)] : []),
     ],
     summary: [],
-    // The page embeds the raw report. The steps of a sustained run are left out, because the histograms of a whole day
-    // would overwhelm a browser.
+    // The page embeds the raw report. For a sustained run, the results of the individual parts (`steps`) are left out.
+    // Such a run can last a day, and its histograms would overwhelm a browser.
     report: run.sustained === undefined ? run : { ...run, steps: [] },
   });
 }

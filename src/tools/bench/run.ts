@@ -34,7 +34,10 @@ export interface BenchRun {
   readonly answers: Answer[];
   /** Every measured load, in chronological order. */
   readonly steps: BenchReport[];
-  /** The same loads measured on other stores. Each report matches the step whose `load` differs only in `mode`. */
+  /**
+   * The same loads measured on other stores. To find the step that a report repeats, compare their `load` fields, which
+   * are equal except for `mode`, the name of the store.
+   */
   readonly others: BenchReport[];
   /** The p99 latency goal. Present only if the run searched for the highest rate. */
   p99Micros?: number;
@@ -78,8 +81,8 @@ export interface Bench extends Pick<RunOptions, 'workload' | 'note' | 'signal'> 
   readonly run: BenchRun;
   readonly system: MeasuredSystem;
   /**
-   * Measures one load and adds it to the run. By default the load writes to the subject. If `reads` is given, the load
-   * makes the calls of that target instead. Rejects with ABORTED if the run has been aborted.
+   * Measures one load and adds it to the run. Rejects with ABORTED if the run has been aborted.
+   * @param reads To measure reads, the target that makes the read calls. Without it, the load writes to the subject.
    */
   measure(step: Step, reads?: Target<unknown>): Promise<BenchReport>;
 }

@@ -1,6 +1,9 @@
 /**
  * Summarizes a benchmark run for both the terminal and the HTML page: its verdict, its headline results ("answers"),
  * and warnings. A tile is one labelled value at the top of a report. A step is one measured load.
+ *
+ * A run measures a fixed list of loads, or sustains one load for a long time, or searches for the highest rate that
+ * meets a latency goal (`p99Micros`).
  */
 
 import {
@@ -32,7 +35,7 @@ const STOLEN = 0.05;
 const AS_FAST = 0.95;
 /** The report warns of noise if the upper end of a result's range is at least this multiple of the lower end. */
 const AGREEING = 1.2;
-/** The report warns of a disk that takes this many times as long per write as the slowest disk that a commit needs. */
+/** The report warns of a disk that is this many times slower than the slowest disk of the fastest commit quorum. */
 const SLOWER = 4;
 
 /** Formats the ratio of `value` to `other`. Returns an empty string if `other` is missing or 0. */
@@ -183,8 +186,9 @@ export const crowdingOf = (share: number): string[] =>
     : [`Other programs used ${formatShare(share)} of the processors. Measure again when it is quiet.`];
 
 /**
- * Warns if the hypervisor took much processor time (steal time). Checks the loads that gave answers, and also all long
- * trials: if steal time makes a trial miss its goal, the search reports too low a rate.
+ * Warns if the hypervisor took much processor time (steal time). Checks the loads from which the answers come, and also
+ * all long trials. Those trials matter because steal time can make one of them miss the latency goal, and the search
+ * then reports too low a rate.
  */
 function stealTimeOf(run: BenchRun): string[] {
   const long = run.steps.filter(({ result }) => result.seconds >= MIN_RANGE_SECONDS);
@@ -198,7 +202,7 @@ function stealTimeOf(run: BenchRun): string[] {
 /** Returns all warnings about conditions that may have distorted the run's results. */
 export function warningsOf(run: BenchRun): string[] {
   const { steps, hardware, answers } = run;
-  // Skip loads on servers that `bench` did not start. Their processor time would be attributed to other programs.
+  // Skip loads on servers that `bench` did not start. Those servers' processor time would count as other programs'.
   const samples = steps.flatMap((step) => (step.cpuSecondsPerMillion === null ? [] : step.samples));
   const others = median(samples.map(({ othersShare }) => othersShare)) ?? 0;
   const needed = quorumDisk(hardware, 'p50Micros') ?? Number.POSITIVE_INFINITY;

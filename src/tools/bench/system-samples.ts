@@ -15,6 +15,7 @@ export interface SystemSample {
   readonly blockedMicros: number;
 }
 
+/** The monitor's timer interval. The delays that it measures include this interval, so `take` subtracts it. */
 const RESOLUTION_MILLIS = 10;
 
 export function startSampler(pids: readonly number[]): Disposable & { take(): SystemSample } {

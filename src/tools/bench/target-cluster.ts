@@ -142,10 +142,11 @@ export interface JoinedCluster extends TargetCluster {
  *   commands, and they would stay in its log.
  * - if `workload` is a user's state machine, and its `checkRunsOn` refuses this cluster.
  * - if the cluster takes no snapshots, so that the load would stay in its log, and `allowsGrowth` is not true.
- * - if the cluster has an archive, which would keep the load, and `allowsGrowth` is false. The value `'of the archive'`
- *   allows the archive to grow, but not the log.
+ * - if the cluster has an archive, which would keep the load, and `allowsGrowth` is false.
  *
- * `tls` is the directory with the certificates, if the cluster needs any.
+ * @param tls - The directory with the certificates, if the cluster needs any.
+ * @param allowsGrowth - Where the load may stay for good: true for both the log and the archive, `'of the archive'` for
+ * the archive only, false for neither.
  */
 export async function joinCluster(
   contacts: Contacts,

@@ -1,6 +1,7 @@
 /**
- * A client that calls a cluster of embedded nodes through their applications (`node-main.ts`), over HTTP. Each attempt
- * goes to the next application. A write is retried only if it is certain that the write was not executed.
+ * A client for a cluster of embedded nodes. Each node runs inside an application process (`node-main.ts`), which takes
+ * calls over HTTP and passes them to its node. Attempts go to the applications in round-robin order. A write is retried
+ * only if it is certain that the write was not executed.
  */
 import { once } from 'node:events';
 import { Agent, request } from 'node:http';
@@ -68,7 +69,8 @@ export function applicationClient(addresses: readonly string[], answered: () => 
           return (await attempt(method, call, deadlineMillis, signal)) as never;
         } catch (cause) {
           if (!isScriptoriumError(cause) || !GONE.includes(cause.code)) throw cause;
-          // Do not pass on the node's CLOSED. The caller would conclude that this client has been closed.
+          // The call may have been executed, so do not retry it. Report CONNECTION_LOST even if the node's error was
+          // CLOSED, which the caller would take to mean that this client has been closed.
           if (cause.outcome !== 'not-executed') throw new ScriptoriumError('CONNECTION_LOST', cause.message, { cause });
         }
       }

@@ -59,8 +59,8 @@ export interface ClusterOptions extends Omit<ServerOptions, 'machine' | 'foregro
 }
 
 /**
- * How long disks hang before a power cut. A faulty server that acknowledges writes without waiting for the fsync will
- * acknowledge many writes in this time, and the power cut then loses them.
+ * How long `losePower` lets the disks hang before it cuts their power. No fsync completes in this time. A faulty server
+ * that does not wait for the fsync still acknowledges many writes, and the power cut then loses them.
  */
 const STALL_MILLIS = 250;
 

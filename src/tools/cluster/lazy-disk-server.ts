@@ -4,7 +4,8 @@
  * memory until an fsync, and can discard the unsynced data on command. Synced data goes to a directory of the real
  * disk. Only data can be lost: creating, renaming and truncating a file take effect at once.
  *
- * lazy-disk.ts runs this program as a child process. The program answers one FUSE request at a time.
+ * lazy-disk.ts runs this program as a child process. The program serves one FUSE request at a time. It reads the
+ * request from the buffer `request`, and builds the reply in the buffer `answer` (both from fuse.ts).
  *
  *   node lazy-disk-server.js MOUNTPOINT DIRECTORY
  *
@@ -82,7 +83,7 @@ let nextNumber = 2n;
 
 /** The condition of each top-level directory (`off`, `frozen`, `full`, `lying` or `good`), by its name. */
 const conditions = new Map<string, string>();
-/** The fsyncs of frozen files that are not answered yet. */
+/** The fsyncs of frozen files that are not answered yet. `unique` is FUSE's id of the request. */
 let waiting: { readonly unique: bigint; readonly file: File }[] = [];
 const conditionOf = ({ path }: File): string => conditions.get(path.split('/')[0]!) ?? 'good';
 const hasPower = (file: File): boolean => conditionOf(file) !== 'off';
@@ -206,7 +207,10 @@ function lose(file: File, share: number): void {
   file.unsynced = [];
 }
 
-/** Returns 0 or a negated errno for an fsync. Returns null if the file is frozen; `obey` then replies later. */
+/**
+ * Handles an fsync, and returns 0 or a negated errno. Returns null if the file is frozen. The fsync is then answered
+ * when a command from the control file ends the freeze (see `obey`).
+ */
 function trySync(file: File, unique: bigint): number | null {
   const condition = conditionOf(file);
   if (condition === 'off') return IO_ERROR;

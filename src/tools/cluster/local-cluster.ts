@@ -21,9 +21,9 @@ interface LocalServer {
   readonly id: string;
   /** `host:port` for links and clients. */
   readonly address: string;
-  /** `host:port` of the admin server, optionally with a path. Appending /status gives the URL of the status. */
+  /** `host:port` of the admin server, optionally followed by a path. The status is at `http://${admin}/status`. */
   readonly admin: string;
-  /** Where the server really listens if a test's TCP relay listens at `address`. Default: `address`. */
+  /** The address at which the server really listens, if a test has put a TCP relay at `address`. Default: `address`. */
   readonly behind?: string;
 }
 
@@ -99,7 +99,10 @@ export class LocalCluster {
     this.options = options;
   }
 
-  /** Whether the workers serve HTTP: they need named logs and, in a cluster with certificates, `--http-tokens`. */
+  /**
+   * Whether the workers serve HTTP. They do so only if the state machine has named logs. In a cluster with
+   * certificates, they also need the flag `--http-tokens`.
+   */
   get hasHttpPorts(): boolean {
     const { machine, workerFlags = [] } = this.options;
     const isOpen = !existsSync(join(this.directory, 'tls'));
@@ -204,7 +207,10 @@ const HOST = '127.0.0.1';
 const DEFAULT_BASE_PORT = 7100;
 const DEFAULT_SCRIBES = 3;
 const FIRST_WORKER_PORT = 20;
-/** Each worker has a range of PORT_STEP ports. One port in the nth range is the admin port of the nth scribe. */
+/**
+ * Ports are given as offsets from the base port. Each worker has a range of PORT_STEP ports, from 20 on. The admin
+ * ports of the scribes are in unused places of those ranges: 25 for the first scribe, 35 for the second, and so on.
+ */
 const FIRST_SCRIBE_ADMIN_PORT = 25;
 const PORT_STEP = 10;
 export const MAX_LOCAL_WORKERS = 16;

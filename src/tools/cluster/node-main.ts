@@ -35,8 +35,10 @@ async function call(method: Method, request: IncomingMessage, limits: CallOption
 }
 
 /**
- * Answers one request. `/scribe/status` and `/worker/status` return a status. `/block/MILLIS` blocks the event loop.
- * `/METHOD/DEADLINE_MILLIS` calls a method of the node, for application-client.ts.
+ * Answers one request:
+ * - `/scribe/status` and `/worker/status` return a status.
+ * - `/block/MILLIS` blocks the event loop for that long.
+ * - `/METHOD/DEADLINE_MILLIS` calls a method of the node. application-client.ts sends these requests.
  */
 async function answer(request: IncomingMessage, signal: AbortSignal): Promise<string | Buffer> {
   const [, what, detail] = request.url!.split('/');

@@ -1,6 +1,6 @@
 /**
  * The agent: a short-lived program that the `fleet` commands run on a host over ssh. It takes the name of a request and
- * its JSON argument from the command line, and prints `answer` followed by the JSON result. agent.ts defines the
+ * its JSON argument from the command line, and prints the word "answer" and the result as JSON. agent.ts defines the
  * requests. The agent runs in the fleet's folder on that host, and only the request `restore` writes to the disk.
  */
 import { once } from 'node:events';

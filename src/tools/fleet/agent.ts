@@ -30,7 +30,10 @@ export interface Questions {
   health(question: { readonly workers: readonly string[]; readonly waitMillis: number }): Promise<string | null>;
   /** Describes the user data that the cluster holds. Returns null if it holds none. */
   contents(question: { readonly workers: readonly string[] }): Promise<string | null>;
-  /** Returns why a new, empty cluster must not use the archive at `url`, or null if it may. */
+  /**
+   * Returns why a new, empty cluster must not use the archive at `url`, or null if it may. The archive may hold the
+   * history of earlier clusters only if the operator has listed their ids, which are in `confirmed`.
+   */
   emptyStart(question: { readonly url: string; readonly confirmed: readonly string[] }): Promise<string | null>;
   /** Creates this host's scribe from an archive. While it works, it prints lines that begin with `progress`. */
   restore(question: {

@@ -49,8 +49,8 @@ export interface FleetFile {
   /** The zone of each host, in the order of `hosts`. */
   readonly zones?: readonly string[];
   /**
-   * Extra flags of the workers, with their values. Paths are relative to the fleet's folder. The value of `--http` is
-   * only a port number, without a host.
+   * Extra flags of the workers, with their values. Paths are relative to the folder that holds `fleet.json`. The value
+   * of `--http` is only a port number, without a host.
    */
   readonly workerFlags?: Readonly<Record<string, string>>;
   readonly hosts: readonly HostEntry[];

@@ -1,7 +1,6 @@
 /**
  * Checks whether a cluster's key-value store holds user data, before a command-line tool does something that could
- * destroy that data.
- * Keys that `scriptorium stress` left behind do not count as user data.
+ * destroy that data. Keys that `scriptorium stress` left behind do not count as user data.
  */
 
 import { decodeKeyPage, encodeKeysQuery } from '../../apps/kv/format.ts';

@@ -17,7 +17,7 @@ export const PROCESS_MARK = 'FLEET_OF_SCRIPTORIUM';
 
 /**
  * The scripts in a host's `undo` folder reverse faults that `stress` injected. `fleet down` passes them this argument,
- * which tells them not to restart any server. A restart may be impossible, and the servers are about to be removed.
+ * which tells them not to restart any server: a restart might fail, and the servers are about to be removed anyway.
  */
 export const FOR_REMOVAL = 'for-removal';
 
@@ -93,7 +93,8 @@ export class Host {
 
   /** Runs a program in the fleet's folder. The program gets SIGTERM when `signal` is aborted or the connection ends. */
   program(words: readonly string[], options: ProgramOptions = {}): Promise<Finished> {
-    // A background watcher reads the session's input. When that input closes, the watcher kills the program.
+    // The ssh session's standard input stays open until `signal` is aborted or the connection ends. A background shell,
+    // the watcher, waits for that input to close, and then kills the program.
     const script = sh`cd ${this.root} || exit 4
       exec 3<&0
       ${words} </dev/null 3<&- & program=$!

@@ -55,7 +55,7 @@ async function provideNode(host: Host, { node }: HostFacts, progress: Progress):
 
 /**
  * Uploads a release unless the host already has it. Then checks that its native addon loads and that its settings are
- * valid. The servers do not use the release until their links point to it; see `useRelease`.
+ * valid. The servers do not use the release until `useRelease` has pointed their symbolic links to it.
  */
 export async function bringRelease(host: Host, facts: HostFacts, release: Release, progress: Progress): Promise<void> {
   if (!hasS3() && (await isThere(host, host.path('package', 'node_modules', S3_SDK))))

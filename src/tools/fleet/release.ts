@@ -109,7 +109,8 @@ export const hasS3 = (): boolean => dependenciesOf(PACKAGE).some(([name]) => nam
 
 /**
  * Lays out `node_modules` for a release. Returns a map from each dependency's path in the release to its directory on
- * this machine. Dependencies go to the top level. If versions conflict, one is nested in the package that needs it.
+ * this machine. Dependencies go to the top level. If a package would find another version of a dependency there, the
+ * version that it needs goes into the package's own `node_modules`.
  */
 function layOutDependencies(): ReadonlyMap<string, string> {
   const laidOut = new Map<string, string>();

@@ -14,16 +14,16 @@ import { createInterface } from 'node:readline';
 export const SSH_FAILED = 255;
 
 /**
- * The remote command, which reads the script from the first line of standard input and runs it. Passing the script as
- * an argument instead would expose it to the quoting rules of an unknown login shell, and show private keys in `ps`.
+ * The remote command, which reads the script from the first line of standard input and runs it. A script that was
+ * passed as an argument would have to be quoted for an unknown login shell, and `ps` would show any private key in it.
  */
 const READ_SCRIPT = `sh -c 'IFS= read -r script && eval "$(printf %b "$script")"'`;
 const asLine = (script: string): string => `${script.replaceAll('\\', '\\\\').replaceAll('\n', '\\n')}\n`;
 
 const MAX_OUTPUT_CHARACTERS = 64 * 1024 * 1024;
 /**
- * The maximum length of the temporary directory's path, if sockets are to be created there. The path of a Unix socket
- * is limited to 103 bytes. Our directory and socket names take 25 bytes, and `ssh` temporarily appends 17 more.
+ * The longest path of the system's temporary directory under which a socket still fits. The path of a Unix socket is
+ * limited to 103 bytes. Our directory and socket names take 25 bytes, and `ssh` temporarily appends 17 more.
  */
 const MAX_PARENT_BYTES = 61;
 /** How long a script may take to end after its `signal` was aborted. */
@@ -48,9 +48,9 @@ export interface SessionOptions {
 
 const sockets: string[] = [];
 /**
- * The latest port forwardings that this process has added to shared ssh connections, by each connection's control
- * socket. Only connections that the user's configuration sets up are listed. They outlive this process, so their
- * forwardings are cancelled when this process exits.
+ * The port forwardings to cancel when this process exits, by the control socket of their ssh connection. If the user's
+ * ssh configuration shares connections (`ControlPath`), a connection outlives this process, and so would its
+ * forwardings. Only the latest forwardings of each connection are listed.
  */
 const sharedForwards = new Map<string, string[]>();
 const control = (socket: string, ...command: string[]) =>

@@ -68,8 +68,11 @@ start|stop)
   exec systemctl "$1" ${unit} ;;`;
 
 /**
- * Returns the control script's `start` and `stop` cases for a host without systemd. In `start`, `failure=$(…)` waits
- * until the child redirects its output to the log file. So when `start` returns, the child has recorded its process id.
+ * Returns the control script's `start` and `stop` cases for a host without systemd.
+ *
+ * `start` runs the script's `run` case (see `scriptOf`) in a child process. The child first records its process id, and
+ * then redirects its output to the log file. `failure=$(…)` waits for that redirection, so the id is recorded by the
+ * time `start` returns.
  */
 const inBackground = (user: string): string => sh`
 start)
@@ -91,8 +94,8 @@ stop)
 
 /**
  * Returns a server's control script. Process ids are reused, so the script identifies the server's process by its id,
- * its start time and the kernel's boot id. It stores these as the target of a symbolic link, because a link can be
- * created even on a full disk.
+ * its start time and the kernel's boot id. The script stores these three values as the target of a symbolic link,
+ * because a symbolic link can be created even on a full disk.
  */
 export function scriptOf(fleet: Fleet, server: Server): string {
   const { host } = server;

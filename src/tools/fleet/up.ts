@@ -2,10 +2,10 @@
  * Implements `fleet up`, which installs and starts a cluster over ssh, with one scribe and one worker on each host.
  * Running it again completes an interrupted installation, or starts servers that have stopped.
  *
- * `fleet up` must never format a scribe as a voter once any server has been started, because that scribe may have voted
- * before and would have forgotten its votes (rule R26). So the phase in `fleet.json` changes from `preparing` to
- * `formed` before the first start. After that, a scribe that has lost its journal can only be replaced, through a
- * membership change.
+ * Once any server has been started, `fleet up` must never again format a scribe as a voter. That scribe may have voted
+ * before, and would have forgotten its votes (rule R26). So `fleet.json` records a phase, which changes from
+ * `preparing` to `formed` before the first server starts. In a formed fleet, a scribe that has lost its journal can
+ * only be replaced, through a membership change.
  */
 import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
@@ -283,7 +283,10 @@ async function restoreScribes(
   await onEach(fleet.hosts.slice(1), restoreOn);
 }
 
-/** Does all steps before the first server starts. The hosts hold no data yet, so a failure removes the whole fleet. */
+/**
+ * Does all steps before the first server starts. If a step fails, this removes the whole fleet, which is safe because
+ * the cluster has not accepted any writes yet.
+ */
 async function prepare(work: Work, options: UpOptions): Promise<void> {
   const { fleet, progress } = work;
   try {

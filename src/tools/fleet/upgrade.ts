@@ -14,8 +14,8 @@ import { putLink, sh } from './shell.ts';
 
 /**
  * Stops a server, points its release symlink to `release`, and starts it. These steps form one script, which continues
- * if the ssh connection breaks. So the server is not left stopped, and its symlink always names the release that it
- * runs.
+ * on the host if the ssh connection breaks. So a broken connection cannot leave the server stopped, or running another
+ * release than its symlink names.
  */
 async function restartWith(fleet: Fleet, server: Server, release: string): Promise<void> {
   const { start, stop } = fleet.commands(server);
@@ -71,7 +71,10 @@ async function revive(
   }
 }
 
-/** Returns shell code that switches a host's commands to `release`, and deletes unused releases and Node binaries. */
+/**
+ * Returns shell code that switches a host's `scriptorium` command to `release`. The code also deletes all other
+ * releases, and the Node binaries that `release` does not use.
+ */
 const keepOnly = (host: Host, release: string): string =>
   [
     putLink(host.path('package'), `releases/${release}`),
@@ -129,8 +132,8 @@ export async function assertUpgraded(fleet: Fleet): Promise<void> {
 }
 
 /**
- * Uploads a new release, which the servers use from their next start. Use it only if the running servers have already
- * applied the release's new settings, in order to make those settings permanent.
+ * Uploads a new release, which the servers use from their next start. This saves settings that were changed on the
+ * running servers. Use it only if those servers have already applied the release's new settings.
  */
 export async function upgradeWithoutRestart(fleet: Fleet, progress: Progress): Promise<void> {
   const releaseFor = releasesFor(fleet.home);

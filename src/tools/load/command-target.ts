@@ -12,7 +12,11 @@ export interface CommandTargetOptions {
   readonly command: Workload;
   /** Number of commands in each call. */
   readonly batch: number;
-  /** Called for every acknowledged call. `firstIndex` (in the log) and `firstSequence` identify its first command. */
+  /**
+   * Called for every acknowledged call.
+   * @param firstIndex - The log index of the call's first command.
+   * @param firstSequence - The number that the load generator gave to that command.
+   */
   readonly onAcknowledged?: (firstIndex: number, firstSequence: number, count: number) => void;
 }
 

@@ -55,8 +55,8 @@ export function diskIn({ rows, fileSystem }: DiskProbe, device: string | null = 
   const single = working.filter(({ inFlight, bytes }) => inFlight === 1 && bytes === working[0]?.bytes);
   const [best] = single.sort((left, right) => left.p50Micros - right.p50Micros);
   if (best === undefined) return null;
-  // Take the bandwidth from the last two rows. They have the largest writes, and the earlier rows have already used up
-  // any burst allowance of a throttled disk.
+  // Take the bandwidth from the last two measurements, which have the largest writes. They also show the sustained
+  // rate, because the earlier measurements have used up any burst allowance of a throttled disk.
   const bytesPerSecond = Math.round(Math.max(...working.slice(-2).map((row) => row.writesPerSecond * row.bytes)));
   const { writesPerSecond, p50Micros, p99Micros } = best;
   return { writesPerSecond, p50Micros, p99Micros, bytesPerSecond, fileSystem, device };
@@ -88,8 +88,8 @@ export function lastOfQuorum(
 type DiskMetric = Exclude<keyof Disk, 'fileSystem' | 'device'>;
 
 /**
- * Returns one disk metric of the slowest disk in the fastest commit quorum, or undefined if too few disks were
- * measured. Different metrics may come from different disks.
+ * Returns the value of `metric` that limits a commit. With a quorum of two, that is the second best value among the
+ * scribes' disks. Disks are ranked separately for each metric. Returns undefined if too few disks were measured.
  */
 export function quorumDisk(hardware: Hardware, metric: DiskMetric): number | undefined {
   const sign = metric.endsWith('Micros') ? 1 : -1;

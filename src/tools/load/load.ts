@@ -51,8 +51,8 @@ export interface LoadOptions {
 }
 
 /**
- * The most bytes in flight for a load whose parameters `bench` or `tune` choose automatically. A leader refuses
- * synthetic load at twice this amount.
+ * The most bytes in flight for a load whose parameters `bench` or `tune` choose automatically. This is half the amount
+ * at which a leader starts to refuse a benchmark's synthetic entries.
  */
 export const MAX_BYTES_IN_FLIGHT = 16 * 1024 * 1024;
 
@@ -61,7 +61,10 @@ const AFTER_FAILURE_MILLIS = 5;
 
 const TIMEOUT_SECONDS = 15;
 
-/** The warm-up counts acknowledgements in windows of this length, and compares the last STEADY_WINDOWS of them. */
+/**
+ * To find out whether the throughput is steady, the warm-up counts acknowledgements in windows of this length, and
+ * compares the last STEADY_WINDOWS counts.
+ */
 const STEADY_WINDOW_MILLIS = 500;
 const STEADY_WINDOWS = 4;
 /** The throughput is steady if the count of each compared window differs from their mean by at most this fraction. */
@@ -130,8 +133,9 @@ class Load<Answer> {
       this.#recorder.wait(dueMillis, sentMillis, now);
       if (isTimedOut) this.#recorder.fail('DEADLINE_EXCEEDED');
     }
-    // Record the calls of an open loop that were due but never made. They are recorded in groups, one for each tick,
-    // because there may be billions. Calls that became due just before the end are not late, and are left out.
+    // Record the calls of an open loop that were due but never made. There may be billions, so the calls of each
+    // TICK_MILLIS are recorded together. Calls that became due within TIMER_SLACK_MILLIS of the end are not late yet,
+    // and are left out.
     const calls = Math.ceil(TICK_MILLIS / this.#intervalMillis);
     for (
       let due = this.#dueMillis;

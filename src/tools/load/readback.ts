@@ -1,7 +1,7 @@
 /**
  * Checks acknowledged entries against the scribes' disks by reading every scribe's log again. An entry counts as found
- * if a commit quorum holds exactly the sent bytes at the acknowledged index. The check is independent: it shares only
- * the definition of a commit quorum with the code that acknowledges entries.
+ * if a commit quorum holds exactly the sent bytes at the acknowledged index. The check is independent of the code that
+ * acknowledges entries: the two share only the definition of a commit quorum.
  */
 
 import { pause } from '../../base/clock.ts';
@@ -65,7 +65,10 @@ export class Acknowledgements {
     return sequence === undefined || Number.isNaN(sequence) ? null : sequence;
   }
 
-  /** Looks for the acknowledged entries on all scribes. An unreachable scribe counts as empty. */
+  /**
+   * Looks for the acknowledged entries on all scribes. An unreachable scribe counts as empty.
+   * @param command Returns the bytes that were sent as the command with this sequence number.
+   */
   async readBack(cluster: ClusterFile, command: (sequence: number) => Uint8Array): Promise<ReadBack> {
     const { clusterId, scribes } = cluster;
     const starts = await Promise.all(

@@ -146,7 +146,7 @@ export class Recorder {
       histogram: this.#latencies.encoded(),
       openAtEnd: this.#openAtEnd,
       longestGapMicros: Math.round(Math.max(this.#longestGapMillis, this.#endMillis - this.#lastMillis) * 1000),
-      errors: { ...this.#errors }, // copied to omit the pending calls that fail later, when their client closes
+      errors: { ...this.#errors }, // a copy, so that calls that fail later, when their client closes, do not count
       perSecond: this.#perSecond,
     };
   }

@@ -26,7 +26,7 @@ export interface MeasuredSystem {
   hardware(): Promise<Hardware>;
   /** Reads the resource counters of the load generator, the leader and the scribes. Never rejects. */
   readings(): Promise<readonly Reading[]>;
-  /** Reads the stored log. The system keeps the entries that a running scan still needs. Absent if unsupported. */
+  /** Reads the stored log. The system drops no entry that a running scan still needs. Absent if unsupported. */
   readonly scan?: Scan;
   /** Returns the events that the scribes recorded: elections, snapshots and faults. Absent without scribes. */
   events?(): Promise<readonly TimelineEvent[]>;
@@ -41,8 +41,8 @@ export const ownReading = (): Reading => ({
 });
 
 /**
- * Reads the whole stored log, and yields the size in bytes of each piece. `reader` is the number of this scan among the
- * concurrent scans. A cluster uses it to spread the scans over its scribes.
+ * Reads the whole stored log, and yields the size in bytes of each piece. `reader` numbers the scans that run at the
+ * same time. A cluster uses that number to spread the scans over its scribes.
  */
 export type Scan = (reader: number) => AsyncGenerator<number, void>;
 

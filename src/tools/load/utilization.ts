@@ -22,12 +22,13 @@ export interface ThreadUse {
 
 export interface Utilization extends Omit<Reading, 'usage'> {
   /**
-   * The use of the processors on which this process may run, as fractions from 0 to 1. `busy` counts all programs, and
-   * includes `stolen`, the time that the hypervisor took.
+   * The use of the processors on which this process may run, as fractions from 0 to 1. `stolen` is the time that the
+   * hypervisor took. `busy` is the time used by any program, not only by this process, and includes `stolen`.
    */
   readonly processors: { readonly busy: number; readonly stolen: number };
   /** The threads of the process, the busiest first. Threads that slept the whole time are left out. */
   readonly threads: readonly ThreadUse[];
+  /** A summary of the durations that a worker measured for each stage of a write, such as `queue` or `fsync`. */
   readonly stages: ReturnType<typeof stagesBetween>;
   /** The fraction of the time during which a leader delayed writes so that a snapshot could keep up. */
   readonly throttled: number;
@@ -49,8 +50,8 @@ export const utilizationBetween = (before: readonly Reading[], after: readonly R
     const millis = now.nowMillis - old.nowMillis;
     const threads = now.threads.map(({ id, name, runMillis, waitMillis }) => {
       const { runMillis: ran = 0, waitMillis: waited = 0 } = old.threads.find((thread) => thread.id === id) ?? {};
-      // The kernel counts a wait only when it ends, so the count may include time from before the first reading. Cap it
-      // at the time in which the thread was not running.
+      // The kernel adds a wait for a processor to its counter only when the wait ends. The difference may thus include
+      // time from before the first reading, so cap it at the time in which the thread was not running.
       const waiting = Math.max(0, Math.min(waitMillis - waited, millis - (runMillis - ran)));
       return { name, running: share(runMillis - ran, millis), waiting: share(waiting, millis) };
     });
@@ -69,8 +70,8 @@ export const utilizationBetween = (before: readonly Reading[], after: readonly R
   });
 
 /**
- * Returns a warning for each server that was missing from any of the loads. Without the warning, a failed server could
- * be mistaken for a slow cluster, or for a throttled disk.
+ * Returns warnings about servers that have no utilization for one of the loads. If the leader is among them, only the
+ * leader is reported. Without a warning, a failed server could be mistaken for a slow cluster or a throttled disk.
  */
 export function absencesIn({ leader, scribes }: Hardware, loads: readonly (readonly Utilization[])[]): string[] {
   const isAway = (role: string, id: string): boolean =>

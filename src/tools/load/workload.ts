@@ -23,8 +23,8 @@ function writeDigits(bytes: Buffer, value: number, offset: number, count: number
 }
 
 /**
- * Returns the command with this sequence number. `reused` is an earlier command of the same load, whose memory is
- * overwritten. Without `reused`, the command gets memory of its own.
+ * Returns the command with this sequence number. To save an allocation, pass an earlier command of the same load as
+ * `reused`: it is overwritten and returned. Without `reused`, the command gets memory of its own.
  */
 export type Workload = (sequence: number, reused?: Buffer) => Buffer;
 
@@ -49,7 +49,10 @@ const randomBytes = (length: number): Buffer =>
   createCipheriv('aes-128-ctr', Buffer.alloc(16), Buffer.alloc(16)).update(Buffer.alloc(length));
 
 export interface WorkloadOptions {
-  /** The share of random bytes in each value, from 0 to 1. With a low share, a disk that compresses looks faster. */
+  /**
+   * The share of random bytes in each value, from 0 to 1. The rest is filler that compresses well, so with a low share,
+   * a disk that compresses its data looks faster.
+   */
   readonly entropy?: number;
   /** Encodes the words of a command. Default: as an entry of the key-value store's log. */
   readonly encode?: (words: readonly Buffer[]) => Buffer;
@@ -96,7 +99,8 @@ export function keyValueWorkload(
   { entropy = 0, encode = encodeCommand }: WorkloadOptions = {},
 ): Workload {
   const value = blankValue(valueBytes);
-  // Encoding each command would be slow, so overwrite the digits and the random part of an encoded command.
+  // Encoding each command would be slow. So encode one command as a pattern, and make the others by overwriting its key
+  // number, its sequence number and its random bytes.
   const pattern = encode([Buffer.from('SET'), Buffer.from(keyOf(prefix, 0)), value]);
   const keyOffset = pattern.indexOf(prefix) + prefix.length;
   const withValue = valuesIn(pattern, pattern.lastIndexOf(value), valueBytes, entropy);

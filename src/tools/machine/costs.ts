@@ -1,8 +1,9 @@
 /**
  * Measures how long each command of a user's state machine takes to apply, on a private copy of the state machine.
  *
- * The commands are interleaved, instead of being measured one after the other, for two reasons. Many commands are
- * refused unless other commands have created some state. And a command measured last would run on the largest state.
+ * The commands take turns, instead of being measured one after the other, for two reasons:
+ * - Many commands are refused unless other commands have created some state.
+ * - The state grows, so the command that was measured last would look too slow.
  */
 import { formatShare } from '../../base/format.ts';
 import { median } from '../../base/statistics.ts';

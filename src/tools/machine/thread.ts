@@ -37,7 +37,10 @@ function brokenIn(state: unknown): string | null {
   return null;
 }
 
-/** This file adds two handlers of this name to a typed machine: a no-op command, and a query that checks invariants. */
+/**
+ * The name of the two handlers that this file adds to a typed machine: a no-op command, and a query that checks the
+ * invariants.
+ */
 const OWN = '(scriptorium)';
 const ownCall = (kind: number) => encodeCalls(kind, [{ name: OWN, key: '', input: encodeValue(undefined) }]);
 
@@ -76,8 +79,8 @@ function apply(entry: Pick<Entry, 'index' | 'term' | 'timestampMillis'> & { comm
 
 /**
  * Handles one message from the parent thread, in three optional steps:
- * - `pieces`: restarts as a worker would, by reloading the module and restoring this snapshot. `'own'` stands for a
- *   snapshot of the current state.
+ * - `pieces`: restarts the state machine as a worker would, by reloading the module and restoring the snapshot that
+ *   consists of these pieces. `'own'` stands for a snapshot of the current state.
  * - `entries`: applies these entries.
  * - `checks`: checks the invariants. The result's `millis` is the duration of this check.
  */

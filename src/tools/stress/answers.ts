@@ -6,7 +6,10 @@ import { decodeAnswer } from '../../apps/kv/format.ts';
 import { type Reply, replyParser } from '../../apps/resp/reply-parser.ts';
 
 const SHOWN_CHARACTERS = 80;
-/** A sentinel reply that is appended to the answer. It parses intact only if the answer consists of whole replies. */
+/**
+ * The text of a sentinel reply, which is appended to an answer before parsing. If the answer ends in the middle of a
+ * reply, the sentinel does not come out as a reply of its own.
+ */
 const END = 'end of the answer';
 
 /** The cluster gave an answer that a correct cluster cannot give. This error makes a stress run's verdict `invalid`. */

@@ -1,7 +1,7 @@
 /**
  * Checks the history of the bank workload of a stress run (bank.ts). The bank's ledger lists the transfers in the order
- * in which they took effect, so unlike a general linearizability check, this check need not search for an order. The
- * history is valid if:
+ * in which they took effect. Each answer includes the ledger's length in bytes, which places the call in that order.
+ * Unlike a general linearizability check, this check therefore need not search for an order. The history is valid if:
  * - every acknowledged transfer is in the ledger, and no transfer is there twice;
  * - every answer equals the balances that result from the ledger up to that call;
  * - a call that began after another call had ended also took effect after that call.
@@ -70,7 +70,10 @@ export function checkBank({ operations, ledger }: BankPhase): string | null {
 interface Effect {
   readonly operation: BankOperation;
   readonly endedAt: number;
-  /** The call's rank in the ledger's order. Transfers get odd numbers, and reads the even numbers between them. */
+  /**
+   * Orders the calls by when they took effect. It is twice the ledger's length after the call, minus 1 for a transfer,
+   * so that a transfer comes before the reads that saw it.
+   */
   readonly place: number;
 }
 

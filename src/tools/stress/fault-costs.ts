@@ -27,9 +27,9 @@ const SILENCE: Explanation = {
 };
 const START: Explanation = {
   waitsFor: 'the servers to start, and to read the log since the last snapshot',
-  remedy: 'a smaller --snapshot-log-mib of the workers if the log is long, else no setting',
+  remedy: 'a smaller --snapshot-log-mib on the workers if the log is long, and otherwise no setting',
 };
-const ELECTION: Explanation = { waitsFor: 'an election, if it was the leader', remedy: 'no setting' };
+const ELECTION: Explanation = { waitsFor: 'an election, if the fault hit the leader', remedy: 'no setting' };
 const NOTHING: Explanation = { waitsFor: 'processors and disks that are busier than usual', remedy: 'no setting' };
 const DISKS: Explanation = { waitsFor: 'the disks of a majority of scribes', remedy: 'no setting, only better disks' };
 const BETWEEN: Explanation = {
@@ -49,7 +49,10 @@ const UNKNOWN: Explanation = {
   remedy: 'finding its cause: scriptorium check and the dashboard say what the servers saw',
 };
 
-/** The explanation of each fault. The field `is` describes the fault for the report page's legend. */
+/**
+ * For each fault: what it is (`is`, for the legend of the report page), what clients wait for while it lasts, and what
+ * would shorten that wait.
+ */
 const FAULTS: Readonly<Record<string, Explanation & { readonly is: string }>> = {
   kill: { is: 'a server is killed', ...ELECTION },
   'kill-all': { is: 'all workers, all scribes or both are killed', ...START },
@@ -57,7 +60,7 @@ const FAULTS: Readonly<Record<string, Explanation & { readonly is: string }>> = 
   restart: { is: 'the nodes restart in turn', waitsFor: 'the lead to be handed over', remedy: 'no setting' },
   'blocked-loop': {
     is: "the leader's application blocks its event loop",
-    waitsFor: 'the application, if they go through it',
+    waitsFor: 'the application, if the calls pass through it',
     remedy: 'shorter work on its event loop',
   },
   partition: { is: 'a server is cut off', ...SILENCE },
@@ -86,17 +89,17 @@ const FAULTS: Readonly<Record<string, Explanation & { readonly is: string }>> = 
   members: { is: 'the set of scribes changes', ...NOTHING },
   wipe: { is: 'a scribe loses its disk', ...NOTHING },
   'bit-flip': { is: 'a bit changes on a disk', ...NOTHING },
-  'archive-loss': { is: 'the store loses objects', ...NOTHING },
-  'archive-rot': { is: 'bits change in the store', ...NOTHING },
-  'archive-cut': { is: 'objects in the store are cut short', ...NOTHING },
-  'archive-away': { is: 'the store does not work', ...NOTHING },
+  'archive-loss': { is: 'the archive store loses objects', ...NOTHING },
+  'archive-rot': { is: 'bits change in the archive store', ...NOTHING },
+  'archive-cut': { is: 'objects in the archive store are cut short', ...NOTHING },
+  'archive-away': { is: 'the archive store does not work', ...NOTHING },
   copy: {
-    is: 'a copy of the cluster sees the same store',
+    is: 'a copy of the cluster uses the same archive store',
     waitsFor: 'the scribes, which this run stops while it copies their disks',
     remedy: 'no setting',
   },
   'slow-disk': { is: 'syncs take long', ...DISKS },
-  'frozen-disk': { is: 'syncs do not end', ...DISKS },
+  'frozen-disk': { is: 'syncs hang', ...DISKS },
   'full-disk': {
     is: 'disks have no room',
     waitsFor: 'a majority of scribes to have room again',
@@ -116,8 +119,8 @@ export const meaningOf = (fault: string): string => `${fault}: ${FAULTS[fault]?.
 const explanationOf = (fault: string): Explanation => FAULTS[fault] ?? UNKNOWN;
 
 /**
- * Explains what a group of slow calls waited for. If the fault's own explanation is vague and the processors were busy,
- * blames the processors instead.
+ * Explains what a group of slow calls waited for. Some explanations name no specific cause, such as the one for calls
+ * between faults. If the explanation is one of those and the processors were busy, blames the processors instead.
  */
 export function explainSlowCalls({ fault, busyShare }: SlowShare): Explanation {
   const own = fault === null ? BETWEEN : fault === RECOVERY ? CATCHING_UP : explanationOf(fault);

@@ -25,7 +25,7 @@ interface Environment {
 
 export type Fault = (cluster: Cluster, random: Random, environment: Environment) => Promise<string>;
 
-/** How often an operator's command is tried before the run gives up. */
+/** How many times an operator's command is tried before the run gives up. */
 const ATTEMPTS = 5;
 const BLOCKED_SECONDS = 2;
 
@@ -153,6 +153,7 @@ export const FAULTS = {
   },
   clock: async (cluster, random, { clocks }) => {
     const id = await someone(cluster, random);
+    // The first SIGUSR2 moves the server's clock an hour ahead, and the second moves it back (cluster/clock-jump.ts).
     cluster.process(id).kill('SIGUSR2');
     const time = await hold(random, 500, 2_000);
     await clocks.awaitLog(cluster);

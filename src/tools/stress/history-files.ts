@@ -20,7 +20,10 @@ interface Entry {
 
 const text = (value: string): string => JSON.stringify(value);
 
-/** Converts a call to the register model that Knossos and Porcupine check. Returns null if the call does not fit. */
+/**
+ * Converts a call to a read, write or compare-and-set of a register, as the checkers Knossos and Porcupine expect.
+ * Returns null for any other kind of call.
+ */
 function registerEntry({ key, action, ending }: Operation): Entry | null {
   const pair = (value: string): string => `[${text(key)} ${value}]`;
   const result = ending.kind === 'answered' ? ending.result : null;
@@ -40,7 +43,7 @@ function registerEntry({ key, action, ending }: Operation): Entry | null {
   }
 }
 
-/** Converts a call to Elle's list-append model. Returns null if the call does not fit. */
+/** Converts a call to an append to a list or a read of it, as the checker Elle expects. Returns null for others. */
 function listEntry({ key, action, ending }: Operation): Entry | null {
   const transaction = (step: string): string => `[[${step}]]`;
   if (action.kind === 'append') {

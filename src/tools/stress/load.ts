@@ -15,6 +15,7 @@ import { Recorder } from './linearizability/recorder.ts';
 import type { Random } from './random.ts';
 import type { CallOutcome, StoreAccess } from './store-access.ts';
 
+/** A key set has this many keys of each kind: `register`, `counter`, `text` and `queue`. */
 const KEYS_OF_A_KIND = 3;
 export const MIN_DEADLINE_MILLIS = 50;
 export const MAX_DEADLINE_MILLIS = 3_000;
@@ -94,6 +95,7 @@ export class Load {
     this.#phase = emptyPhase();
     this.nextKeySet();
     await this.#clients.until('the last calls of a phase', () => old.open === 0);
+    // The clients share this one iterator, so each key is read by only one of them.
     const keys = old.keys.values();
     await Promise.all(
       this.#accesses.map(async (access, position) => {

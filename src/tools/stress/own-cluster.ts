@@ -25,7 +25,7 @@ export interface OwnClusterOptions {
   /** Seeds the order of the faults and their random choices. */
   readonly seed: number;
   readonly faults: readonly FaultName[];
-  /** The workers run named logs, and not the key-value store. */
+  /** If true, the workers run named logs instead of the key-value store. */
   readonly hasLogs?: boolean;
   /** With `hasLogs`: the workers run the typed state machine of typed/machine.ts, which writes to a named log. */
   readonly isTyped?: boolean;
@@ -48,13 +48,13 @@ export interface OwnClusterOptions {
 const SMALL_DATA_BLOBS = { flushBytes: 256 * 1024, flushMillis: 500 };
 
 const SNAPSHOT_LOG_MIB = 16;
-/** Flags for a run with an archive. They make nearly all records cold soon, and make snapshots frequent. */
+/** Flags for a run with an archive. With them, nearly all data blobs soon become cold, and snapshots are frequent. */
 const WITH_ARCHIVE = {
   scribeFlags: ['--max-local-mib', '1'],
   workerFlags: ['--archive-tiering', 'on', '--snapshot-log-mib', String(SNAPSHOT_LOG_MIB)],
 };
 
-/** Returns the server options that two clusters have in common: the run's own, and one restored from its archive. */
+/** Returns the server options for the run's cluster. A cluster restored from its archive uses them too. */
 function serverOptions({ directory, program, hasLogs = false, machine }: OwnClusterOptions, { nodeFlags }: Clocks) {
   const logDirectory = join(directory, 'logs');
   mkdirSync(logDirectory, { recursive: true });

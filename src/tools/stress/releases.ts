@@ -1,8 +1,10 @@
 /**
- * Generates the state machine's code for a stress run, so that faults can deploy new code. It consists of three files:
+ * Generates the state machine's code for a stress run, so that faults can deploy new code. The code has three files:
  * - `base.mjs` exports the real state machine.
  * - `release.mjs` holds the number of the current release. Rewriting this file and restarting the workers is a deploy.
- * - `store-N.mjs` is the module that workers load. It imports both files, and wraps the state machine's snapshots.
+ * - `store-N.mjs` is the module that workers load. It imports both files, and puts SNAPSHOT_MARK before each snapshot.
+ *
+ * A "lossy" release has a deliberate bug: its snapshots hold the initial state. The leader should refuse to deploy it.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -54,7 +56,7 @@ export default stressMachine(library, release.version);
   writeFileSync(join(directory, 'base.mjs'), text);
 }
 
-/** Writes `release.mjs`. A lossy release has a deliberate bug: its snapshots hold the initial state. */
+/** Writes `release.mjs`. The caller chooses the release's `number`, while its `version` rises by one with each call. */
 export function writeRelease(directory: string, number: number, isLossy = false): void {
   const path = join(directory, 'release.mjs');
   const version = 1 + (existsSync(path) ? Number(/"version":(\d+)/.exec(readFileSync(path, 'utf8'))?.[1]) : 0);

@@ -1,4 +1,9 @@
-/** Builds the HTML report of a stress run: the verdict, and throughput and latency over time with the faults shaded. */
+/**
+ * Builds the HTML report of a stress run: the verdict, and throughput and latency over time with the faults shaded.
+ *
+ * A gap is a period without an acknowledged write. Most faults are injected by the run. A fault with the name `outage`
+ * is a gap that the run has only observed.
+ */
 
 import { formatCount, formatCounted, formatMicros, formatShare, formatSpan } from '../../base/format.ts';
 import { median } from '../../base/statistics.ts';
@@ -20,7 +25,7 @@ const faultEventsOf = ({ faults }: StressResult): ChartEvent[] =>
     name === 'outage' ? [] : { from, to, label: name },
   );
 
-/** Returns the gaps: periods without an acknowledged write. A gap may outlast its fault, so it is drawn separately. */
+/** Returns the gaps as events for a chart. A gap may outlast its fault, so it is drawn separately. */
 const gapEventsOf = ({ gaps }: StressResult): ChartEvent[] =>
   gaps.map((gap) => ({ ...gap, label: '', kind: 'bad gap' }));
 
@@ -176,7 +181,7 @@ function memoryChart({ memory }: StressResult, x: Chart['x']): Chart {
   };
 }
 
-/** Returns a phrase for the title, such as `with 3 faults`. Faults that the run only observed are called outages. */
+/** Returns a phrase for the title, such as `with 3 faults`, or `with 3 outages` if none was injected. */
 function conditionsOf({ faults }: StressResult): string {
   if (faults.length === 0) return 'without faults';
   return `with ${formatCounted(faults.length, faults.every(({ name }) => name === 'outage') ? 'outage' : 'fault')}`;

@@ -167,7 +167,10 @@ class Stress {
     }
   }
 
-  /** Returns why the cluster has halted, or null if it has not. The cluster must survive every injected fault. */
+  /**
+   * Returns why the cluster has halted, or null if it has not. A halt makes the verdict `invalid`, because the cluster
+   * must survive every injected fault.
+   */
   async #whyHalted(): Promise<string | null> {
     if (!this.#timeline.isHalted) return null;
     const { workers, access } = this.#target;

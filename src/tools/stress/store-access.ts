@@ -16,7 +16,7 @@ const KEYS_AT_ONCE = 1000;
 
 export type Caller = LogService & Pick<Client, 'close'>;
 
-/** How a call ended. If it ended without a result, `why` is the error's code or message. */
+/** How a call ended. If it was not answered, `why` is the code or the message of its error. */
 export type CallOutcome =
   | { readonly kind: 'answered'; readonly result: Result }
   | { readonly kind: 'unknown' | 'not-executed'; readonly why: string };

@@ -21,7 +21,10 @@ export interface Servers {
   readonly access: Access;
   /** The directory with the certificates, if the cluster needs any. */
   readonly tls: string | undefined;
-  /** Returns a client that calls through the applications that embed the nodes. Present only for embedded nodes. */
+  /**
+   * Present only for embedded nodes. Returns a client that sends its calls to the test applications in which the nodes
+   * are embedded (cluster/node-main.ts), instead of connecting to the workers.
+   */
   throughApplications?(): Caller;
 }
 
@@ -41,8 +44,10 @@ export interface Target extends Servers {
   readonly minFaults: number;
   /**
    * Runs one phase: injects a fault and waits for the recovery. Resolves to the record of the fault, or to null if no
-   * fault was injected, as with some targets. `served` resolves when the workloads have made further progress.
-   * `isValid` waits for the checks of all earlier phases, and resolves to whether they passed.
+   * fault was injected, as with some targets.
+   *
+   * @param served waits until the workloads have made further progress.
+   * @param isValid waits for the checks of all earlier phases, and resolves to whether they passed.
    */
   phase(timeline: Timeline, served: () => Promise<void>, isValid: () => Promise<boolean>): Promise<FaultRecord | null>;
   /** Restores the archive into a new cluster, and calls `check` on that cluster. Present only with an archive. */

@@ -80,8 +80,8 @@ export class Timeline {
   }
 
   /**
-   * Waits until `time()` resolves, and records the longest outage during that wait as a fault named `outage`. Returns
-   * that record, or null if there was no outage. This is for runs that inject no faults themselves.
+   * Records the longest outage until the promise of `time()` resolves, as a fault named `outage`. Returns that record,
+   * or null if there was no outage. This is for stress runs that inject no faults themselves.
    */
   async watch(time: () => Promise<void>): Promise<FaultRecord | null> {
     const since = (this.#lastWriteMillis - this.#startMillis) / 1000;
@@ -103,7 +103,10 @@ export class Timeline {
     return this.#recorder.finish();
   }
 
-  /** Starts or extends a gap. Failed writes call this too, so that an outage that never ends is still recorded. */
+  /**
+   * Adds an outage to `gaps`, or extends the current one, if no write was acknowledged for too long. It is also called
+   * for failed writes, so that an outage that never ends is still recorded.
+   */
   #noteGap(endMillis: number): void {
     if (endMillis - this.#lastWriteMillis <= OUTAGE_MILLIS) return;
     const from = (this.#lastWriteMillis - this.#startMillis) / 1000;

@@ -10,7 +10,7 @@ import { isMachine, type TuneReport } from './tune.ts';
 /** The report warns of noise if the throughput varies by more than this share from round to round. */
 const NOISY_SPREAD = 0.1;
 
-const WITHOUT_MACHINE = 'No state machine worked on this load. Yours adds its own time: --machine measures with it.';
+const WITHOUT_MACHINE = 'This load ran without a state machine. Yours will add time; use --machine to include it.';
 
 const calls = (number: number): string => `${formatCounted(number, 'call')} in flight`;
 
@@ -33,8 +33,8 @@ function whyThisManyCalls({ choice: { point }, goal, points }: TuneReport): stri
     twice === undefined
       ? 'more were not tried'
       : keeps(goal, twice.latencyMicros)
-        ? `more add latency, but less than ${formatShare(WORTH)} throughput`
-        : `twice as many do not keep ${goal?.text}`;
+        ? `more calls add latency and gain less than ${formatShare(WORTH)} throughput`
+        : `twice as many do not meet ${goal?.text}`;
   return `${calls(point.outstanding)}: ${less}${more}.`;
 }
 
@@ -43,10 +43,10 @@ function whyThisManyPerCall(report: TuneReport): string {
   const { goal, points } = report;
   const { batch } = report.choice.point;
   const perCall = `${formatCount(batch)} ${unitOf(report, batch)} per call`;
-  if (report.workload === 'typed') return `${perCall}: the client sends calls that are in flight together.`;
+  if (report.workload === 'typed') return `${perCall}: the client already batches concurrent calls.`;
   if (points.every((point) => point.batch === 1)) return `${perCall}: larger calls were not measured.`;
   if (batch === 1) {
-    const condition = goal === null ? '' : ` that keep ${goal.text}`;
+    const condition = goal === null ? '' : ` that meet ${goal.text}`;
     return `${perCall}: larger calls${condition} give less than ${formatShare(WORTH)} more throughput.`;
   }
   const single = chooseLoad(
@@ -55,7 +55,7 @@ function whyThisManyPerCall(report: TuneReport): string {
   );
   const without = single?.isKept
     ? `with one per call, the best is ${formatCount(single.point.throughput)}/s, at ${calls(single.point.outstanding)}`
-    : `with one per call, no number of calls keeps ${goal?.text}`;
+    : `with one per call, no number of calls meets ${goal?.text}`;
   return `${perCall}: ${without}.`;
 }
 
@@ -89,7 +89,7 @@ export function verdictOf({ abRun, applied, isRunning, goal }: TuneReport) {
 export function warningsOf({ othersShare, spread, isComplete, choice, goal, isRunning, absences }: TuneReport) {
   const found = [...absences];
   if (!isComplete) found.push('The measurement ended before everything was tried. Give it more time.');
-  if (!choice.isKept) found.push(`No load keeps ${goal?.text}. The chosen one has the lowest latency.`);
+  if (!choice.isKept) found.push(`No load meets ${goal?.text}. The chosen one has the lowest latency.`);
   // Warn if other programs used the processors. Skip this for a cluster that was already running, because its servers
   // would count as other programs.
   if (!isRunning) found.push(...crowdingOf(othersShare));

@@ -39,7 +39,8 @@ const minBy = (points: readonly Point[], metric: (point: Point) => number): Poin
 
 /**
  * Chooses the load to recommend. The candidates are the loads that meet the goal and reach 95 % of the best throughput.
- * The candidate with the fewest commands in flight wins, because by Little's law it has about the lowest latency.
+ * The candidate with the fewest commands in flight wins. All candidates have about the same throughput, so that one has
+ * about the lowest latency (Little's law: latency = commands in flight / throughput).
  * Returns null if `points` is empty.
  */
 export function chooseLoad(points: readonly Point[], goal: Goal): LoadChoice | null {

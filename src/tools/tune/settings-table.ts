@@ -1,7 +1,7 @@
 /**
- * Builds the table of `scriptorium tune` that compares each setting with the defaults. The table shows only relative
- * changes. `tune` measures the settings later than it measures the chosen load, and throughput varies over time. So
- * absolute values would seem to contradict the throughput that the report gives for that load.
+ * Builds the table of `scriptorium tune` that compares each server setting with the defaults. `tune` first chooses the
+ * best load and reports its throughput, and only later measures the settings. Throughput drifts over time, so the
+ * absolute values of the settings could seem to contradict that report. The table therefore shows relative changes.
  */
 import type { Table } from '../../ops/web/report-page.ts';
 import { settingInWords } from './describe.ts';
@@ -18,8 +18,8 @@ export function settingsTableOf({ settings, abRun }: Pick<TuneReport, 'settings'
   const rows = settings.flatMap(({ setting, point }) => {
     if (setting === null || defaults === undefined) return [];
     const name = settingInWords(setting);
-    // The best of many rough measurements is biased upwards, so `tune` measures the best setting again (`abRun`). For
-    // that setting, show the second result.
+    // The best of many short measurements was probably helped by luck. So `tune` compares the best setting with the
+    // defaults a second time (`abRun`). For that setting, show the throughput of the second comparison.
     const again = abRun !== null && settingInWords(abRun.setting) === name ? abRun.verdict.ratio : null;
     const isSure = again !== null && Number.isFinite(again.max);
     return [

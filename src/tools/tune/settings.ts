@@ -1,6 +1,7 @@
 /**
  * Lists the settings that `scriptorium tune` tries, and applies them to the servers of a cluster. A setting under test
  * has a lease: each server reverts it after LEASE_MILLIS. So a `tune` that crashes never leaves a test setting behind.
+ * With `tune --apply`, a setting is *kept*: it has no lease, and lasts until the server stops.
  */
 import { allEnded } from '../../base/concurrency.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -37,8 +38,9 @@ export const LEASE_MILLIS = 10_000;
 
 /**
  * Finds the cluster's servers, and returns functions that change their settings. All workers are included, because any
- * of them may become the leader. If `mustKeep` is true, rejects with CHANGE_REFUSED unless every server supports
- * `keep`.
+ * of them may become the leader.
+ * @param mustKeep True if the caller will call `keep`. This function then rejects with CHANGE_REFUSED if a server does
+ * not answer, or is too old to keep a setting.
  */
 export async function serversOf(contacts: Contacts, mustKeep: boolean) {
   const { address: leader, status } = await findLeader(contacts);

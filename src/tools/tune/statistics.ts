@@ -18,8 +18,9 @@ const TOLERANCE = 0.05;
 
 /**
  * Returns an interval that contains the true median with a probability of at least 95 %, for any distribution. It uses
- * the sign test: each value lies above or below the true median with equal probability, like a coin toss. With fewer
- * than six values, the interval is unbounded.
+ * the sign test: each value lies above or below the true median with equal probability, like a coin toss. The interval
+ * runs from the k-th lowest to the k-th highest value, for the largest k that still gives 95 %. With fewer than six
+ * values there is no such k, and the interval is unbounded.
  */
 export function rangeOfMedian(values: readonly number[]): Range {
   const sorted = values.toSorted((left, right) => left - right);

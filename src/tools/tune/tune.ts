@@ -81,8 +81,9 @@ interface SettingResult {
 
 interface Verdict {
   /**
-   * - `behind`: the defaults are clearly worse than the setting, which raises the throughput by more than 5 %.
-   * - `level`: the setting probably gains at most 5 %, and with 95 % confidence at most 10 %.
+   * How the defaults compare with the setting:
+   * - `behind`: the defaults are clearly worse. The setting raises the throughput by more than 5 %.
+   * - `level`: the setting's median gain is at most 5 %, and with 95 % confidence its true gain is at most 10 %.
    * - `unsure`: the measurements vary too much to decide.
    */
   readonly kind: 'behind' | 'level' | 'unsure';
@@ -122,6 +123,7 @@ export interface TuneReport extends Pick<Tunable, 'workload' | 'isRunning'> {
   /** The latency goal. Null means that the tuning sought the highest throughput at any latency. */
   readonly goal: Goal;
   readonly valueBytes: number;
+  /** The measured throughput and latency of each load. */
   readonly points: readonly Point[];
   readonly choice: LoadChoice;
   /** The result of each setting at or near the chosen load. The defaults come first. */
@@ -144,7 +146,10 @@ export interface TuneReport extends Pick<Tunable, 'workload' | 'isRunning'> {
   readonly environment: Environment;
 }
 
-/** When each step ends, as a share of the total duration. */
+/**
+ * When each part of the tuning ends, as a share of the total duration. The sweep measures the grid of loads. The
+ * contenders are the loads near the best, which are measured again.
+ */
 const WARMUP_UNTIL = 0.08;
 const SWEEP_UNTIL = 0.35;
 const CONTENDERS_UNTIL = 0.5;
@@ -216,7 +221,7 @@ class Series {
     return this.#windows.map(({ recorded }) => (failedCalls(recorded) === 0 ? recorded.throughput : 0));
   }
 
-  /** The medians of the windows in `#counting`. Null if every window had a failed call or no answer. */
+  /** The load's median throughput and latencies, over the windows in `#counting`. Null if there is no such window. */
   get point(): Point | null {
     const counting = this.#counting;
     if (counting.length === 0) return null;
@@ -280,7 +285,8 @@ export class Tuning {
     const sweep = loads.map((load) => new Series(load));
     const swept = (): readonly Point[] => pointsOf(sweep);
     await this.#takeTurns(sweep, SWEEP_UNTIL, ({ load, point }) => {
-      const isNew = load.batch === 1 && point === null; // show the whole curve for single commands
+      // Measure every load with one command per call at least once, so that the report shows that whole curve.
+      const isNew = load.batch === 1 && point === null;
       return isNew || !isFarBeyond(load, swept());
     });
     // The highest of many noisy results is probably too high. So measure all loads near the best again, and use only
@@ -333,8 +339,8 @@ export class Tuning {
 
   /**
    * Measures a setting against the defaults once more, and applies it unless it is worse. Returns null if the option
-   * `keep` is absent. Until `keep` is called, the servers use the setting only for a limited time (LEASE_MILLIS), so
-   * they revert it if this process dies.
+   * `keep` is absent. Until `keep` is called, the servers use the setting only for LEASE_MILLIS at a time, so they
+   * return to their previous values if this process dies.
    */
   async apply(load: Load, setting: Setting): Promise<Applied | null> {
     const { keep, onProgress } = this.#options;
@@ -348,8 +354,8 @@ export class Tuning {
   }
 
   /**
-   * Sets the minimum length of a window to the time of several calls. That minimum is capped at half of LEASE_MILLIS,
-   * the time after which the servers revert a setting.
+   * Sets the minimum length of a window to the time of CALLS_IN_WINDOW calls of `callMicros` each. The servers revert a
+   * setting after LEASE_MILLIS, which must not happen during a window, so the minimum is capped at half of that time.
    */
   #fitWindowTo(callMicros: number): void {
     const seconds = Math.min((CALLS_IN_WINDOW * callMicros) / 1e6, LEASE_MILLIS / 2000);

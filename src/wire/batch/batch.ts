@@ -135,7 +135,10 @@ export function encodeBatchInPlace(writer: EntryWriter, place: Omit<BatchHeader,
 
 /**
  * Turns `content` into a bulk batch without copying it. The headers overwrite the memory in front of `content`, so
- * BULK_HEADROOM_BYTES must be free there. `place` says where the content belongs in a data blob.
+ * BULK_HEADROOM_BYTES must be free there.
+ *
+ * @param at The batch's term, index and timestamp.
+ * @param place Where the content belongs in a data blob.
  */
 export function encodeBulkInPlace(kind: BulkKind, at: BatchPlace, place: DataBlobRange, content: Uint8Array): Batch {
   assert(content.byteOffset >= STUB_BYTES, 'there is room for the headers in front of bulk content');
@@ -360,8 +363,8 @@ export function checkAdjacent(prev: EntryId | null, batches: readonly Batch[]): 
  * Returns `batch` shortened to end at `index`, which must not be below its first index.
  *
  * One call of a client may span several entries, and its session header says how many. If the cut falls inside a call,
- * that count is reduced. Dropping the whole call would be wrong, because a client combines the commands of unrelated
- * callers into one call.
+ * the entries before the cut stay, and that count is reduced. The call need not be kept or dropped as a whole: its
+ * commands may come from unrelated callers, and dropping it would lose commands up to `index`.
  */
 export function cutBatch(batch: Batch, index: Index): Batch {
   if (lastIndex(batch) <= index) return batch;
@@ -382,7 +385,10 @@ export function cutBatch(batch: Batch, index: Index): Batch {
 export class BatchCursor {
   readonly #bytes: Uint8Array;
   #offset = 0;
-  /** The offset at which the current batch ends. A truncated batch has unused bytes between its last entry and here. */
+  /**
+   * The offset at which the current batch ends. That can be beyond the last entry that the header counts, if the log
+   * was truncated in the middle of the batch.
+   */
   #end = 0;
   /** Number of entries in the current batch that have not been returned yet. */
   #left = 0;

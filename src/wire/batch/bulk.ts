@@ -6,9 +6,9 @@
  * The batch has one entry, which consists of a *place* (u64 data blob id, u32 offset, u32 length), the u32 CRC32C of
  * that place, and the content. The meaning of place and content depends on the kind of the batch:
  *
- * - `outOfLineValue`: the content is a piece, which is a run of 4 KiB blocks and their checksums. The checksums are
- *   salted with the blocks' position (`toggleSalt` in blob.ts). The place says where the blocks belong, and in which
- *   data blob. As a special case, a batch with the data blob id 0 and no content closes the data blob being filled.
+ * - `outOfLineValue`: the content is a piece, which is a run of 4 KiB blocks and their checksums. The place says where
+ *   the blocks belong, and in which data blob. Each checksum is XORed with a salt that depends on where its block
+ *   belongs (`toggleSalt` in blob.ts). A batch with the data blob id 0 and no content closes the open data blob.
  * - `plan`: the content is a plan (data-blob-plan.ts). The place has the data blob's id and the plan's length.
  */
 import { crc32c } from '../../base/addon/addon.ts';

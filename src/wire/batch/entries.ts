@@ -2,7 +2,6 @@
  * The format of an entry section, which is the list of log entries in a proposal or a batch. Each entry is a
  * little-endian u32 length followed by that many bytes. The two highest bits of the length are flags that announce
  * optional fields before the command, in this order:
- * optional fields before the command, in this order:
  * - Bit 31: a session header (session-header.ts). The first entry of a client's call has it.
  * - Bit 30: the *place* of the command's out-of-line value: u64 data blob id, u32 offset, u32 length. Only a leader
  *   adds a place.
@@ -38,7 +37,10 @@ export class EntryWriter {
   #end: number;
   #count = 0;
 
-  /** `initialBytes`: initial buffer size. `headroomBytes`: bytes left free before the encoded entries, for a header. */
+  /**
+   * @param initialBytes the initial room for entries.
+   * @param headroomBytes how many bytes to leave free before the entries, so that a header can be written there.
+   */
   constructor(initialBytes = 4096, headroomBytes = 0, allocate: (bytes: number) => Buffer = Buffer.allocUnsafe) {
     this.#allocate = allocate;
     this.#initialBytes = headroomBytes + initialBytes;
@@ -96,8 +98,8 @@ export class EntryWriter {
   }
 
   /**
-   * Inserts room for the place of an out-of-line value into the last entry, which begins at `offset` in the section.
-   * Returns a function that writes the place once it is known.
+   * Makes room in the last entry for the `place` field, which locates an out-of-line value. That entry begins at
+   * `offset` in the section. Returns a function that fills in the field once the place is known.
    */
   addPlace(offset: number): (place: DataBlobRange) => void {
     assert(offset >= 0 && offset + ENTRY_HEADER_BYTES <= this.byteLength, 'a place is added to an existing entry');

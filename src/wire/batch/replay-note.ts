@@ -2,9 +2,9 @@
  * The binary format of a `ReplayNote` (core/types.ts). A leader logs such notes, for example a hash of its state, so
  * that other workers can detect that they compute different results.
  *
- * A note is the only entry of a synthetic batch. Synthetic batches otherwise carry benchmark load, which scribes,
- * readers of the log and older versions do not interpret, so they ignore notes too. The entry consists of the text
- * "SREPLAY1", a u8 for the kind of note, and the fields of that kind.
+ * A note is the only entry of a synthetic batch. Other synthetic batches carry the load of a benchmark. Scribes,
+ * readers of the log and older versions do not look inside a synthetic batch, so they ignore notes. The entry consists
+ * of the text "SREPLAY1", a u8 for the kind of note, and the fields of that kind.
  */
 import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
 import type { ReplayNote } from '../../core/types.ts';
@@ -47,7 +47,10 @@ export function noteIn(section: Uint8Array): ReplayNote | undefined {
   }
 }
 
-/** Alters a client's benchmark load if it looks like a note. A forged note could make every worker stop. */
+/**
+ * If a synthetic entry from a client begins like a note, overwrites its first byte, so that no worker takes it for a
+ * note. A forged note could make every worker stop.
+ */
 export function defuseNote(section: Uint8Array): void {
   if (hasMagic(section)) section[ENTRY_HEADER_BYTES] = 0;
 }

@@ -12,7 +12,7 @@ const TWO_32 = 2 ** 32;
 export interface SessionHeader {
   /** Log index of the entry that opened the session, or 0 if this entry opens a new session. */
   readonly session: number;
-  /** A random number chosen by the client. It distinguishes sessions that have the same index in two clusters. */
+  /** A random number chosen by the client. It tells apart sessions of two clusters that have the same `session`. */
   readonly key: number;
   /** Number of the call in its session, at least 1. */
   readonly sequence: number;
@@ -42,7 +42,10 @@ export function readSessionHeader(bytes: Uint8Array, offset: number): SessionHea
   };
 }
 
-/** Returns the `count` of the session header at `offset`, or 0 if the header's fields are inconsistent. */
+/**
+ * Returns the `count` of the session header at `offset`, or 0 if the header is invalid. In a valid header, `firstOpen`
+ * is at least 1, and a call that opens a session has exactly one entry.
+ */
 export function countInCall(bytes: Uint8Array, offset: number): number {
   const count = u32At(bytes, offset + 20);
   const isPossible = u48At(bytes, offset + 10) > u32At(bytes, offset + 16) && (count === 1 || u48At(bytes, offset) > 0);

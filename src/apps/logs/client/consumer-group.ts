@@ -57,9 +57,9 @@ export interface GroupOptions {
   /**
    * After this many deliveries without an acknowledgement, a record moves to `deadLetter`, which must be given too.
    *
-   * Even with a limit of 1, a record is delivered a second time if its consumer stops responding while it may be
-   * handling several records (in `work`, or in a batch from `receive`). Another record may have crashed the consumer
-   * before the handler for this record began.
+   * Even with a limit of 1, a record can be delivered twice. This happens if its consumer stops responding while it may
+   * be handling several records (in `work`, or in a batch from `receive`). In that case another record may have crashed
+   * the consumer before the handler for this record began.
    * @defaultValue no bound
    */
   readonly maxDeliveries?: number;
@@ -75,7 +75,8 @@ export interface GroupOptions {
 /** Options of `consume`. */
 export interface ConsumeOptions {
   /**
-   * Maximum number of records to fetch at a time: 1 to 1,000. `ackMillis` starts when the caller gets the record.
+   * Maximum number of records to fetch at a time: 1 to 1,000. A record's `ackMillis` starts to run when the caller gets
+   * the record, not when it is fetched.
    * @defaultValue 1
    */
   readonly max?: number;
@@ -96,7 +97,10 @@ export interface ReceiveOptions extends ConsumeOptions {
 export interface Retried {
   /** Number of dead letters that were sent back to the group. */
   readonly count: number;
-  /** True if the call stopped early because 10,000 records that were sent back are unhandled. Call again later. */
+  /**
+   * True if the call stopped early, because the group already has the maximum of 10,000 records that were sent back and
+   * are not yet handled. Call again later.
+   */
   readonly hasMore: boolean;
 }
 
@@ -164,7 +168,8 @@ export class ConsumerGroup<Value = Uint8Array> {
   /**
    * Calls `handler` for each record, and extends the record's deadline while the handler runs. If the handler returns,
    * the record is acknowledged. If it throws, the record is delivered again after a pause that grows with each attempt.
-   * If a record's previous consumer stopped responding, the record may have crashed it, so the record is handled alone.
+   * If a consumer stopped responding while it had a record, that record may have crashed the consumer. The next
+   * delivery of such a record is therefore handled alone.
    * The loop keeps running while the cluster has no leader.
    *
    * The loop ends when `signal` is aborted, when the client is closed, or when the log is closed and the group has
@@ -400,8 +405,9 @@ export class ConsumerGroup<Value = Uint8Array> {
       for (const entry of reserved) {
         const reservation = new Reservation(entry, token, offer.ackMillis, send);
         unread.set(entry.index, { reservation, deliveries: entry.deliveries + 1 });
-        // Renew the reservation during the read. Otherwise, if the records are in a slow archive, every reservation
-        // would expire before its read ends, and consumers would take the records from each other forever.
+        // Keep renewing the reservation while the record's bytes are read. A read from a slow archive can take longer
+        // than `ackMillis`. Without renewals, each reservation would then expire during its read, and consumers would
+        // take the records from each other forever.
         keptAlive.push(reservation.keepAlive());
       }
       return (await readLocated(read, log, offer, reserved)).flatMap((record) => {

@@ -17,7 +17,10 @@ import { beginLoop } from './loop.ts';
 import { type PageFetcher, readPage } from './page-fetcher.ts';
 import type { Position } from './position.ts';
 
-/** How many followers of one client may each have their own waiting read. Any further followers share one request. */
+/**
+ * How many followers of one client may each wait with a read request of their own. Any further followers share one
+ * request, which asks which logs have changed.
+ */
 const MAX_WAITING_READS = 128;
 
 /** Creates the `LongPolls` through which all followers of one client wait for records. Its keys are log names. */
@@ -39,8 +42,8 @@ export const pageAt = (reads: LongPolls, position: Position, signal: AbortSignal
   readPage((query) => reads.ask(query, signal), position.query());
 
 /**
- * Yields the records of each page from `pages`, until `signal` is aborted or the service stops. `pages` gets a signal
- * of its own, which is aborted in those two cases, and also when this generator ends.
+ * Flattens the pages that `pages` yields into single records, until `signal` is aborted or the service stops. `pages`
+ * gets a signal of its own, which is aborted in those two cases, and also when this generator ends.
  */
 export async function* recordsUntil<Item>(
   service: LogService,
@@ -83,7 +86,8 @@ export async function* pagesOfLog(
   const fetchPage = pages.forReader((query) => reads.ask(query, signal), signal);
   const after = (page: Page): Promise<Page> =>
     page.end < page.nextIndex ? fetchPage(position.query()) : reads.next(poll, signal);
-  // The first read does not wait for records. It fixes the log's id and the start index, so that gaps can be detected.
+  // The first read does not wait for records. It tells `position` the log's id and the index at which reading starts.
+  // Later pages are checked against both, so that a trim or a deletion during a wait does not go unnoticed.
   for (let page = await pageAt(reads, position, signal); ; page = await after(page)) {
     position.pass(page);
     yield page.records;

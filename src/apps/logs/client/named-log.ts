@@ -44,9 +44,9 @@ export interface FenceOptions {
    */
   readonly fence?: number;
   /**
-   * The last record that the caller has seen. It is taken to be in this log, unless its `log` field names another log.
-   * The change is rejected with LOG_DELETED if a restore has lost that record or its log was deleted, because the
-   * caller's indexes then refer to other records. The change is accepted if the record was merely trimmed.
+   * The last record that the caller has seen. Its `log` field names the record's log, and defaults to this log.
+   * If a restore has lost that record, or its log was deleted, the indexes that the caller knows may now belong to
+   * other records. The change is then rejected with LOG_DELETED. It is accepted if the record was merely trimmed.
    */
   readonly basedOn?: RecordPlace | RecordId;
 }
@@ -60,8 +60,8 @@ export interface AppendOptions extends FenceOptions {
    */
   readonly at?: number;
   /**
-   * A cursor to set atomically with the append. Rejects with CURSOR_MOVED if the cursor is not at `cursor.from`.
-   * Without `cursor.from`, rejects if the cursor would not move forward.
+   * A cursor to set atomically with the append. The call rejects with CURSOR_MOVED unless the stored cursor is at
+   * `cursor.from`. If `cursor.from` is left out, the call rejects unless the new position is after the stored one.
    */
   readonly cursor?: CursorMove;
 }
@@ -309,9 +309,9 @@ export class NamedLog<Value = Uint8Array> {
   }
 
   /**
-   * Yields records in order and waits for new ones, until `signal` is aborted or the log is closed. The worker sends a
-   * record as soon as it has applied it. The iteration survives elections and the loss of workers. The log need not
-   * exist yet.
+   * Yields records in order and waits for new ones. Ends when `signal` is aborted, or after the last record of a log
+   * that was closed as an HTTP stream. The worker sends a record as soon as it has applied it. The iteration survives
+   * elections and the loss of workers. The log need not exist yet.
    * @example for await (const { index, bytes } of orders.follow({ from: 2, signal })) console.log(index, bytes);
    * @throws RANGE_GONE if the next record was dropped; LOG_DELETED if the log is deleted, or a restore has lost the
    * record `after`; BEYOND_TAIL if `from` is above `lastIndex + 1`; BAD_OPTION, CLOSED.

@@ -1,12 +1,13 @@
 /**
  * Decides, in the client, whether an append sends its records inside the command or as an out-of-line value.
  *
- * Records inside a command go to the log's tail, its newest records in the workers' memory. That is good for small
- * records: followers read them from memory, and many are flushed together as one extent. Records in an out-of-line
- * value skip the tail, and become an extent immediately.
+ * Records inside a command go to the named log's tail, its newest records in the workers' memory. That is good for
+ * small records: readers get them from memory, and a flush later stores many of them together as one extent (a run of
+ * records in a data blob). Records in an out-of-line value skip the tail, and become an extent immediately.
  *
- * Large appends (16 KiB or more) always go out of line. Medium appends (2 to 16 KiB) go out of line if the client is
- * busy and scatters them over many logs. A flush would then find only one append in each tail, with nothing to merge.
+ * Large appends (16 KiB or more) always go out of line. Medium appends (2 to 16 KiB) go out of line only if the client
+ * is busy and scatters them over many logs. In that case the tails would gain nothing: a flush would find only one
+ * append in each tail, and so would make one extent per append anyway.
  */
 import { MIN_OUT_OF_LINE_BYTES } from '../format/out-of-line.ts';
 
@@ -14,7 +15,10 @@ import { MIN_OUT_OF_LINE_BYTES } from '../format/out-of-line.ts';
 const MIN_SCATTERED_BYTES = 2 * 1024;
 /** A client is busy while its commands are this large on average. */
 const BUSY_BYTES = 128 * 1024;
-/** Scattering is measured over windows of this many appended bytes, the default size at which tails are flushed. */
+/**
+ * Scattering is measured over windows of this many bytes of medium appends. By default, tails are flushed when they
+ * reach this total size, so a window shows roughly what one flush would find.
+ */
 const WINDOW_BYTES = 8 * 1024 * 1024;
 /** Appends count as scattered if a window has, on average, fewer than this many for each log. */
 const MIN_APPENDS_PER_LOG = 1.5;

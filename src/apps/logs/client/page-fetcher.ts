@@ -35,7 +35,8 @@ import {
 import { joined } from '../format/records.ts';
 
 /**
- * The page size doubles while a reader fetches and consumes each page within this time. Slow readers get small pages.
+ * A reader's pages start small. Their size doubles whenever the reader asks for the next page within this time after it
+ * asked for the previous page. Otherwise the size is reset. This applies only to pages that are read from the scribes.
  */
 const QUICK_MILLIS = 100;
 /**
@@ -134,9 +135,9 @@ export async function readPage(ask: Ask, query: ReadQuery): Promise<Page> {
 }
 
 /**
- * Builds a page from the bytes that the scribes have returned. `ranges` has one element for each extent that is stored
- * in a data blob, except that the extent of a long record has one element per part. Throws CORRUPT if the bytes do not
- * match the extents.
+ * Builds a page from the bytes that the scribes have returned. Throws CORRUPT if the bytes do not match the extents.
+ * @param ranges The bytes of the extents, in order. An extent normally has one element. The extent of a long record has
+ * one element per part. An extent whose records the worker has already sent has none.
  */
 function assemble({ extents, head, tail }: ReadTokenPage, ranges: Uint8Array[], limit: number): Page {
   const { start, ...log } = decodePageHead(head);

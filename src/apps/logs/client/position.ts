@@ -35,8 +35,9 @@ export class Position {
   /** Index of the next record to read. 0 means the oldest record that the log has. */
   from: number;
   /**
-   * The `logId` of the record before `from`, which identifies the log's history (../format/epochs.ts). It is 0 until a
-   * page has shown that the log exists.
+   * The `logId` of the record before `from`. It changes if the log is deleted or if a restore loses that record, so it
+   * shows whether the log still has the history that was read (../format/epochs.ts). It is 0 until a page has shown
+   * that the log exists.
    */
   id: number;
   /** Records older than this time are skipped. 0 turns this filter off. */

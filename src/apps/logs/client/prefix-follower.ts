@@ -76,19 +76,21 @@ export class PrefixFollower {
 
   /** Yields the records of the logs, one page of one log at a time, until `signal` is aborted. */
   async *pages(signal: AbortSignal): AsyncGenerator<readonly NamedRecord[], void> {
+    // `mark` is our position in the worker's list of changed logs. Each request asks for the changes since `mark`.
     for (let mark = NO_MARK; ; ) {
       const waitMillis = this.#due.size === 0 ? WAIT_MILLIS : 0;
       const query = CHANGES_QUERY.encode({ prefix: this.#prefix, mark, waitMillis });
       const changes = CHANGES.decode(await this.#reads.read(query, waitMillis, signal));
       for (const log of changes.logs ?? (await this.#allLogs(signal))) this.#due.add(log);
-      // In the first round, logs are read from their oldest record, which index 0 stands for. A log that appears later
-      // is read from index 1, so that records that were trimmed before we saw them are reported as a gap.
+      // Choose where to begin in a log that has no position yet. In the first round that is index 0, which means the
+      // oldest record that the log still has. A log that appears later is read from index 1, so that a gap is reported
+      // if its first records were trimmed before we read them.
       yield* this.#round(mark === NO_MARK ? 0 : 1, signal);
       mark = changes.mark;
     }
   }
 
-  /** Lists the logs with the prefix. Adds the logs in `#positions`, so that the deletion of such a log is noticed. */
+  /** Lists the logs with the prefix. The result also has all logs in `#positions`, so that a deleted one is noticed. */
   async #allLogs(signal: AbortSignal): Promise<readonly string[]> {
     const logs: string[] = [];
     for (;;) {
@@ -127,6 +129,7 @@ export class PrefixFollower {
       return [];
     }
     position.pass(page);
+    // The id 0 means that the log does not exist.
     if (page.id === 0) this.#positions.delete(log);
     else this.#positions.set(log, position);
     if (page.end < page.nextIndex) this.#due.add(log);

@@ -36,15 +36,16 @@ export class Reservation {
   }
 
   /**
-   * Has the state machine count a delivery and start its deadline. Repeated calls count only once. Resolves with false
-   * if another consumer has the record. Pass `isShared` if this consumer handles other records concurrently, because a
-   * crash then cannot be blamed on this record.
+   * Asks the state machine to count a delivery and to start its deadline. Repeated calls count only once. Resolves with
+   * false if another consumer has the record.
+   * @param isShared - True if this consumer handles other records at the same time. A crash then cannot be blamed on
+   * this record.
    */
   async deliver(isShared: boolean): Promise<boolean> {
     const askedAt = systemClock.now();
     this.#mayBeCounted = true;
     if (!(await this.#ask(isShared ? GROUP_OPERATION.deliverShared : GROUP_OPERATION.deliver))) return false;
-    // If the answer was slow, as during a failover, much of the deadline is already used up. Renew it in that case.
+    // If the answer was slow, as during a failover, much of the time until the deadline may be gone. Renew it then.
     return systemClock.now() - askedAt < this.ackMillis / 2 || (await this.#ask(GROUP_OPERATION.renew));
   }
 
@@ -58,9 +59,9 @@ export class Reservation {
   }
 
   /**
-   * Gives back a record that was never passed to a handler. Never rejects, because the record becomes available again
-   * at its deadline even if the request fails. If `deliver` was called, the request must also undo the counted
-   * delivery, so it is retried for up to `ackMillis`.
+   * Gives back a record that was never passed to a handler. Normally one attempt is enough: if it fails, the record
+   * still becomes available again at its deadline. But if `deliver` was called, the request must also undo the counted
+   * delivery, so it is retried for up to `ackMillis`. Never rejects.
    */
   async cancel(): Promise<void> {
     const end = systemClock.now() + this.ackMillis;

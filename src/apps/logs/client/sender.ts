@@ -65,14 +65,20 @@ interface Command extends Pooled {
   readonly callers: Waiting[];
 }
 
-/** Each operation is encoded here and then copied to its command. Allocating would cost more than the encoding. */
+/** Each operation is encoded here and then copied to its command. A new buffer would cost more than the encoding. */
 const SCRATCH = Buffer.allocUnsafeSlow(MAX_ENTRY_BYTES);
 /** Buffers for commands. Without reuse, V8 would run a full garbage collection after every few large commands. */
 const pool = new BufferPool(8 * MAX_ENTRY_BYTES);
 
-/** Limit for a command's operations plus its out-of-line value. Up to this size, the value is sent in one piece. */
+/**
+ * The most bytes that are batched into one command, counting both its operations and its out-of-line value. The limit
+ * is just below OUT_OF_LINE_PIECE_BYTES, so that an out-of-line value of this size need not be split for sending.
+ */
 const MAX_COMMAND_BYTES = 1_040_000;
-/** Bytes that an append needs to say where its records are in the out-of-line value, for up to 1 MiB of records. */
+/**
+ * In an out-of-line append, the operation holds a description of its records instead of the records themselves. This is
+ * the size of that description, for up to 1 MiB of records.
+ */
 const OUT_OF_LINE_RECORDS_BYTES = 14;
 /** `#plainLogs` is cleared when it reaches this size. */
 const MAX_PLAIN_LOGS = 65_536;
@@ -85,12 +91,12 @@ function writerFor(expectedBytes: number): Pooled {
 export class Sender {
   readonly #service: LogService;
   readonly #appendOptions: ProposeOptions;
-  /** Options for all operations except appends. They must be accepted even if the leader's memory is full. */
+  /** Options for all operations except appends. The leader must accept them even if its memory is full. */
   readonly #otherOptions: ProposeOptions;
   /**
-   * Logs that were not JSON streams at their last out-of-line append. A JSON stream accepts only JSON records, but the
-   * state machine cannot read an out-of-line value. So the sender checks whether the records are JSON, and says so in
-   * the operation. For the logs in this set, it skips that costly check.
+   * A JSON stream is a log that accepts only JSON records. The state machine cannot check the records in an out-of-line
+   * value, so the sender checks them and puts the result into the operation. That check is costly, and the sender skips
+   * it for the logs in this set. They are the logs that the state machine has reported not to be JSON streams.
    */
   readonly #plainLogs = new Set<string>();
   /** Size of the previous command, used as the estimate for the next buffer. */
@@ -204,8 +210,9 @@ export class Sender {
 }
 
 /**
- * Changes an error's outcome from `executed` to `unknown`. Such an error means that the command was applied, but its
- * answers are lost. The state machine may have refused any of its operations, so no caller knows its own outcome.
+ * Changes an error's outcome from `executed` to `unknown`. `executed` means that the command was applied, but that its
+ * answers are lost. The state machine may have refused some of the command's operations, so for the caller of a single
+ * operation the outcome is unknown.
  */
 export const inDoubt = (error: unknown): unknown =>
   isScriptoriumError(error) && error.outcome === 'executed'

@@ -1,8 +1,9 @@
 /**
  * The loop behind `ConsumerGroup.work`. It reserves as many records as it has free handler slots, runs the handler on
- * each, and then acknowledges the record or gives it back. A suspect is a record whose last consumer stopped
- * responding, perhaps because the record crashed it. So a suspect is handled while no other handler runs. If the
- * process then crashes again, no other record shares the blame.
+ * each, and then acknowledges the record or gives it back.
+ *
+ * A suspect is a record whose last consumer stopped responding, perhaps because the record crashed that consumer. A
+ * suspect is handled while no other handler runs, so that no other record shares the blame for another crash.
  */
 import { inspect } from 'node:util';
 import { onAbort } from '../../../base/abort.ts';
@@ -112,9 +113,9 @@ export class WorkLoop<Value> {
 
   /** Handles a suspect, after all running handlers of this loop have finished. */
   async #runAlone(taken: Taken<Value>): Promise<void> {
-    // After an outage, the record's earlier consumer is often still alive, and takes the record back by renewing its
-    // deadline. That consumer may even be one of this loop's running handlers. So if the reservation is lost, stop
-    // waiting for those handlers.
+    // The reservation can be lost during the wait. After an outage, the record's earlier consumer is often still alive,
+    // and takes the record back by renewing the deadline. There is then nothing left to wait for. That earlier consumer
+    // may even be one of the handlers that this loop is waiting for.
     let isLost = false;
     const endKeepAlive = taken.reservation.keepAlive(() => {
       isLost = true;

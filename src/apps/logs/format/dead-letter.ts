@@ -22,7 +22,10 @@ export interface DeadLetter {
   readonly bytes: Uint8Array;
 }
 
-/** Matches a dead letter up to the original bytes. Group 1 is the JSON object's start, and group 2 the separator. */
+/**
+ * Matches a dead letter up to the original bytes. The first capture is the JSON object as far as `deliveries`. The
+ * second is the text between that and the original bytes, which shows in which of the three forms they are stored.
+ */
 const HEAD = /^(\{.*?"deliveries":\d+)(\}\n|,"json":|,"base64":")/;
 /** How much of a record is searched for HEAD. That is enough for two names and two numbers. */
 const MAX_HEAD_BYTES = 1024;

@@ -55,8 +55,8 @@ export function logIdAt({ id, epochs }: Lineage, index: number): number {
 }
 
 /**
- * Returns the last index of the epoch `logId`, which a restore has ended. Returns null if that epoch is the current
- * one, or is unknown.
+ * If a restore has ended the epoch `logId`, returns the last index of that epoch. Returns null if the epoch is the
+ * current one, or is unknown.
  */
 export function restoredEndOf({ id, epochs }: Lineage, logId: number): number | null {
   const next = epochs.find((_, at) => (epochs[at - 1]?.id ?? id) === logId);

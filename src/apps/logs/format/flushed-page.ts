@@ -1,13 +1,13 @@
 /**
- * Answers to a read whose records have been flushed to data blobs. Normally a read is answered with a page: a head that
- * describes the log, followed by records (see queries.ts). But the state machine cannot read data blobs, so it answers
- * with a `FlushedPage`, which says where the records are:
+ * Answers to a read of a named log whose records have been flushed to data blobs. Normally a read is answered with a
+ * page: a head that describes the log, followed by records (see queries.ts). But the state machine cannot read data
+ * blobs, so it answers with a `FlushedPage`, which lists the extents that hold the records:
  *
- *   MARK, the extents, u32 length of the head, the head, and any in-memory records that may also fit into the page
+ *   MARK, the extents, u32 length of the head, the head, and any records of the log's tail that may fit into the page
  *
- * The worker then either fetches the bytes and builds the page, or sends the client a `ReadTokenPage`. A
- * `ReadTokenPage` is a `FlushedPage` with read tokens after the MARK. The client uses the tokens to fetch the bytes
- * from the scribes.
+ * The worker then does one of two things. Either it fetches the extents and builds the page, or it sends the client a
+ * `ReadTokenPage`, which is a `FlushedPage` with read tokens after the MARK. With the tokens, the client fetches the
+ * extents from the scribes itself.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -17,20 +17,23 @@ import * as codec from '../../../wire/codec.ts';
 import { fillInTimes, lengthOf, recordTime } from './records.ts';
 import { EXTENTS, type Extent } from './tiers.ts';
 
-/** A page ends once it has reached this size. Its last record can be up to PART_BYTES, so the maximum is 3 MiB. */
+/** A page ends with the record that brings it to this size. With a last record of 2 MiB (PART_BYTES), it has 3 MiB. */
 export const PAGE_BYTES = 1024 * 1024;
-/** The most bytes for which a reader requests read tokens at a time. A reader that keeps up grows to this size. */
+/**
+ * The most bytes for which a reader requests read tokens at a time. A reader starts with PAGE_BYTES, and doubles that
+ * amount for as long as its reads follow each other quickly.
+ */
 export const MAX_READ_TOKEN_PAGE_BYTES = 4 * PAGE_BYTES;
 /** A record above this size is "long". It is never put into a page, but fetched in parts of this size. */
 export const PART_BYTES = 2 * PAGE_BYTES;
 export const isLong = ({ count, bytes }: Extent): boolean => count === 1 && bytes > PART_BYTES;
-/** Begins an answer that lists extents. A page begins with its log's id, and no id is this high. */
+/** The first bytes of an answer that lists extents. A page begins with its log's u64 id, which is never this high. */
 const MARK = new Uint8Array(8).fill(0xff);
 
 export interface FlushedPage {
   /** The extents for this page, followed by some more for reading ahead. */
   readonly extents: readonly Extent[];
-  /** The page without its records. It ends with the u64 index of the first record that the reader may want. */
+  /** The head of the page. Its last field is a u64 index, before which the reader wants no record. */
   readonly head: Uint8Array;
   /** The in-memory records that follow the last extent. Empty if the page will end before them. */
   readonly tail: Uint8Array;
@@ -60,7 +63,10 @@ export function decodeFlushedPage(answer: Uint8Array): FlushedPage | null {
 
 const { bytes, list, rest, struct, u8, u32 } = codec;
 
-/** The read tokens cover, in order, the bytes of all listed extents that do not carry their own `records`. */
+/**
+ * The read tokens cover the bytes of the listed extents, in order. They leave out any extent that is not in a data blob
+ * yet, because such an extent carries its bytes in its field `records`.
+ */
 const READ_TOKEN_PAGE = struct({ readTokens: list(u8, bytes(u32)), extents: EXTENTS, head: bytes(u32), tail: rest });
 export type ReadTokenPage = codec.ValueOf<typeof READ_TOKEN_PAGE>;
 

@@ -2,9 +2,12 @@
  * Binary format of the operations and queries of consumer groups. Each begins with a `u8 kind`.
  *
  * A consumer first asks for an offer, which says whether there is work. It then reserves records with `receive`, and
- * gets a token. With that token it sends `deliver` for each record, and finally `ack` or `release`. A record is
- * "pending" from its reservation until its ack. It is "exhausted" after `maxDeliveries` deliveries, and then becomes a
- * dead letter ("letter" for short). ../state/group.ts has the rules.
+ * gets a token. With that token it sends `deliver` when it passes a record to a handler. Finally it sends `ack` if the
+ * record is done, or `release` if the record needs another attempt.
+ *
+ * A record is "pending" from its reservation until its ack. After `maxDeliveries` deliveries without an ack, it is
+ * "exhausted", and is moved to the group's dead-letter log. Its copy there is a dead letter, or "letter" for short.
+ * ../state/group.ts has the rules.
  */
 
 import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
@@ -39,8 +42,9 @@ export const GROUP_OPERATION = {
 export const GROUP_QUERY = { offer: 32, reserved: 33, status: 34, lagging: 35, letters: 36, names: 47 } as const;
 export const GROUP_STATUS = { gone: 32, tooManyInLog: 33, tooManyPending: 34 } as const;
 /**
- * The answers to `sendBack`, which returns a dead letter to its group. `needless`: there is nothing to send back.
- * `later`: too many records that were sent back still await delivery, or an older dead letter must be sent back first.
+ * The answers to `sendBack`, which returns a dead letter's record to its group for another delivery.
+ * - `needless`: there is nothing to send back.
+ * - `later`: an older dead letter must be sent back first, or too many records that were sent back are unfinished.
  */
 export const SEND_BACK = { needless: 0, done: 1, later: 2 } as const;
 
@@ -55,7 +59,7 @@ const TOO_LONG = 2 ** 32 - 1;
 const SETTINGS = struct({
   ackMillis: u32,
   maxPending: u32,
-  /** 0 means no limit. `deadLetter`, the name of the dead-letter log, must then be empty. */
+  /** 0 means no limit. In that case `deadLetter`, the name of the dead-letter log, must be empty. */
   maxDeliveries: u32,
   deadLetter: NAME_OR_NOTHING_FIELD,
 });
@@ -91,9 +95,11 @@ const OPERATIONS = {
   /** Reserves up to `max` records. Answers with the reservation's token, or with 0 if no record is available. */
   [GROUP_OPERATION.receive]: struct({ ...BY_ID, max: u32 }),
   /**
-   * Moves an exhausted record to the dead-letter log, and answers with 1 on success. If the record is too long for a
-   * command, `record` is null and nothing moves. The answer's `details` then hold two numbers for `longDeadLetter`: the
-   * record's number of deliveries, and 1 if the dead-letter log is a JSON stream.
+   * Moves an exhausted record to the dead-letter log, and answers with 1 on success.
+   *
+   * If the record is too long for a command, `record` is null and nothing moves. The answer's `details` then hold two
+   * numbers that the consumer needs for `longDeadLetter`. The first is the record's number of deliveries. The second is
+   * 1 if the dead-letter log is a JSON stream.
    */
   [GROUP_OPERATION.deadLetter]: struct({ ...BY_ID, index: u64, record: DEAD_LETTER }),
   /**
@@ -105,7 +111,7 @@ const OPERATIONS = {
   [GROUP_OPERATION.skipTrimmed]: struct(BY_ID),
   /**
    * Returns the record `index` to the group. Its dead letter has the index `letter` in the log with the id `logId`.
-   * `after` is the index of the group's previous dead letter, or 0.
+   * `after` is the index of the group's previous dead letter, or 0. It ensures that letters are sent back in order.
    */
   [GROUP_OPERATION.sendBack]: struct({ ...BY_ID, logId: u64, after: u64, letter: u64, index: u64 }),
 };
@@ -116,8 +122,9 @@ const isSettlement = (kind: number): kind is Settle['kind'] =>
   SETTLEMENTS.some((name) => GROUP_OPERATION[name] === kind);
 
 /**
- * An operation on one reserved or delivered record. Answers with 1, or with 0 if the token is stale. Its codec is
- * written by hand for speed, because every record needs such operations.
+ * An operation on one reserved or delivered record. Answers with 1, or with 0 if the token is stale. `millis` is the
+ * time until the record's new deadline or, for `release`, the delay before the next attempt. The codec is written by
+ * hand for speed, because every record needs such operations.
  */
 export interface Settle extends codec.StructOf<typeof BY_ID> {
   readonly kind: (typeof GROUP_OPERATION)[(typeof SETTLEMENTS)[number]];
@@ -173,8 +180,8 @@ export const OFFER_QUERY = tagged(GROUP_QUERY.offer, struct({ ...BY_ID, nowMilli
 export type OfferQuery = codec.ValueOf<typeof OFFER_QUERY>;
 
 /**
- * The range of a dead-letter log that holds those dead letters of a group that have not been sent back. `end` is
- * exclusive.
+ * Where a group's dead letters are: from the index `from` up to, but not including, `end` of a dead-letter log. Letters
+ * that have been sent back lie before `from`.
  */
 export const DEAD_LETTER_RANGE = struct({ log: NAME_OR_NOTHING_FIELD, logId: u64, from: u64, end: u64 });
 export type DeadLetterRange = codec.ValueOf<typeof DEAD_LETTER_RANGE>;
@@ -198,7 +205,10 @@ export const OFFER = trailing(
     ackMillis: u32,
     /** Number of records that can be reserved now. */
     ready: u64,
-    /** Number of records that were trimmed before the group handled them. While there are any, the group is stopped. */
+    /**
+     * Number of records that were trimmed before the group handled them. While there are any, no record can be
+     * reserved. `skipTrimmed` ends that.
+     */
     trimmed: u64,
     /** Running total of the records that consumers have reserved, or have tried to move to the dead-letter log. */
     taken: u64,

@@ -1,6 +1,7 @@
 /**
- * Validates, splits and joins the messages of a JSON stream, which is a named log whose records are JSON values. All
- * functions work on the raw bytes. Parsing a value and serializing it again would round large numbers.
+ * Validates, splits and joins the messages of a JSON stream. Such a stream is a named log whose records, the messages,
+ * are JSON values. All functions work on the raw bytes, because parsing a value and serializing it again would round
+ * large numbers.
  *
  * Each `after…` function returns the position after the token that begins at `start`, or INVALID if it is malformed.
  */
@@ -99,9 +100,11 @@ function afterDigits(json: Uint8Array, start: number): number {
 }
 
 /**
- * Splits a JSON array into its elements. Any other JSON value is one message. The results are views of `body`, without
- * surrounding white space. Returns null if `body` is not JSON. If there are more than `limit` elements, the result has
- * `limit + 1` items. The caller must then use only its length, because the last item holds all remaining elements.
+ * Splits `body` into messages: each element of a JSON array is one message, and any other JSON value is one message as
+ * a whole. The messages are views of `body`, without surrounding white space. Returns null if `body` is not JSON.
+ *
+ * Splitting stops after `limit` elements, and one extra item then holds all the rest. So a result that is longer than
+ * `limit` only tells the caller that there are too many messages.
  */
 export function splitMessages(body: Uint8Array, limit: number): Uint8Array[] | null {
   if (!isJson(body)) return null;

@@ -13,7 +13,9 @@
  *   basedOn         a RECORD_ID, which is a precondition of the operation that follows
  *   releaseHold     no fields
  *
- * A cursor is a name and a `u64 position`. An omitted number is 0, and an omitted cursor has an empty name.
+ * A cursor is a name and a `u64 position`. The interfaces `Fenced`, `Append` and `CursorMove` below explain `fence`,
+ * `at` and `from`. An omitted number is written as 0, and an omitted cursor is written with an empty name.
+ *
  * An answer is `u8 status, u64 value, u8 count`, followed by `count` details of type u64.
  */
 
@@ -92,7 +94,10 @@ export interface CursorMove extends Cursor {
 /** The fields of an operation that only the log's current writer may perform. */
 export interface Fenced {
   readonly log: string;
-  /** The fence that the log must have. 0 means that no writer may have acquired the log. */
+  /**
+   * The writer's fencing token, which `acquire` has returned. The operation is refused if the log has another fence by
+   * now. With 0, it is refused if any writer has acquired the log.
+   */
   readonly fence: number;
   /** A precondition: this record must be part of its log's history. A record that was trimmed still counts. */
   readonly basedOn?: RecordId;
@@ -125,9 +130,12 @@ export interface Answer {
    */
   readonly value: number;
   /**
-   * Up to 255 further numbers. For example, a client checks that out-of-line records are JSON, in case the log requires
-   * that. If the log does not, the append's answer has one detail, which tells the client to skip the check in future.
-   * The answers of one command must stay within MAX_KEPT_ANSWER_BYTES.
+   * Up to 255 further numbers, whose meaning depends on the operation. For example, the answer to an append has the
+   * detail 1 if the client has checked that its out-of-line records are JSON, although the log does not require JSON.
+   * The client then skips that check in future.
+   *
+   * All answers of one command together must fit in MAX_KEPT_ANSWER_BYTES, or the client's session cannot store them
+   * for a retry.
    */
   readonly details?: readonly number[];
 }

@@ -6,7 +6,8 @@
  *   records.ts, with each timestamp set to 0. The operation has OUT_OF_LINE in place of the count, and then an
  *   `OutOfLineRecords`.
  *
- * Out-of-line records are divided into runs of consecutive records. The state machine turns the runs into extents.
+ * Out-of-line records are divided into runs of consecutive records, so that their size is bounded (MAX_RUN_BYTES). The
+ * state machine turns the runs into extents.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -20,8 +21,8 @@ import { joined, RECORD_HEADER_BYTES } from './records.ts';
 const { flag, list, struct, u8, u32 } = codec;
 
 /**
- * An append of at least this size always goes out of line. Compaction normally leaves an extent of out-of-line records
- * unmerged if the extent has at least this size.
+ * An append of at least this many bytes always goes out of line. Compaction uses the same threshold: it normally does
+ * not merge an extent of out-of-line records that is at least this large.
  */
 export const MIN_OUT_OF_LINE_BYTES = 16 * 1024;
 export const MAX_RECORD_BYTES = 16 * 1024 * 1024;

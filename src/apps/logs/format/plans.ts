@@ -26,7 +26,8 @@ export const PLAN_QUERY = tagged(
     /** True: plans flushes. False: plans compactions and trims. */
     isFlush: flag,
     /**
-     * Whether scribes may assemble the data blob from bytes on their own disks. If false, flushes carry the records.
+     * True if a flush may tell the scribes where its records already are on their own disks, so that they assemble the
+     * data blob locally. If false, every flush carries the records themselves.
      */
     isLocal: flag,
     from: POSITION,
@@ -42,23 +43,25 @@ export const PLAN_QUERY = tagged(
 export type PlanQuery = codec.ValueOf<typeof PLAN_QUERY>;
 
 /**
- * In-memory records to write to a data blob. If `isPlan` is true, `content` is a `DataBlobPlan`, which tells the
- * scribes where to find the bytes on their own disks. (It is unrelated to `PLAN` below.) Otherwise `content` holds the
- * records.
+ * One flush: records of one log to move from memory to a data blob. If `isPlan` is false, `content` holds the records.
+ * If it is true, `content` is a `DataBlobPlan`, which tells the scribes where to find the records on their own disks.
+ * That is another kind of plan than `PLAN` below, the answer to the query.
  */
 const FLUSH = struct({ move: MOVE, isPlan: flag, content: bytes(u32) });
 export type Flush = codec.ValueOf<typeof FLUSH>;
 
 /**
- * Consecutive extents of one log to merge into one. `hasForeignEnd` is true if the log is a fork of another log, and an
- * extent ends with records that the fork did not inherit. The merged size is then unknown until the extents are read.
+ * Consecutive extents of one log to merge into one. A fork inherits extents from its original log, and such an extent
+ * may go on past the fork point, with records that are not the fork's. `hasForeignEnd` is true if one of `extents`
+ * does so. The merged size is then unknown until the extents are read.
  */
 const COMPACTION = struct({ ...LOG_IDENTITY, extents: EXTENTS, hasForeignEnd: flag });
 export type Compaction = codec.ValueOf<typeof COMPACTION>;
 
 /**
- * Records to drop from the start of a log: all records before `firstIndex`. If `extent` is not null, more records may
- * have to go. The flusher must then read that extent, and apply `beforeMillis` and `excessBytes` to its records.
+ * Records to drop from the start of a log. All records before `firstIndex` must go. If `extent` is not null, the trim
+ * may end inside that extent, at a record that the state machine cannot find, because it cannot read data blobs. The
+ * flusher then reads the extent, and also drops the records that `beforeMillis` and `excessBytes` call for.
  */
 const TRIM = struct({
   ...LOG_IDENTITY,
@@ -70,10 +73,9 @@ const TRIM = struct({
   firstIndex: u64,
   /** Drop the records that are older than this time. */
   beforeMillis: u64,
-  /**
-   * Drop at least this many bytes from the start of `extent`, but never drop the record `lastIndex` for this reason.
-   */
+  /** Drop at least this many bytes from the start of `extent`, to bring the log within its size limit. */
   excessBytes: u64,
+  /** The log's newest record, which is never dropped because of `excessBytes`. */
   lastIndex: u64,
 });
 export type Trim = codec.ValueOf<typeof TRIM>;

@@ -81,7 +81,10 @@ export interface LogStatus {
   readonly firstIndex: number;
   /** Index of the newest record, or `firstIndex - 1` if there is none. */
   readonly lastIndex: number;
-  /** The `logId` of the record at `lastIndex`, for the options `after` and `basedOn`. 0 if the log does not exist. */
+  /**
+   * The `logId` of the record at `lastIndex`, or 0 if the log does not exist. Together, the two identify that record,
+   * as the options `after` and `basedOn` require.
+   */
   readonly logId: number;
   /** The newest fence that `acquire` has returned, or 0 if `acquire` was never called. */
   readonly fence: number;
@@ -227,8 +230,8 @@ export function decodeCatalog(answer: Uint8Array): Catalog & DataBlobCatalog {
 export type LogsReport = string | null | { readonly isHeld: true; readonly changed: string | null };
 
 /**
- * Asks which logs have records in the data blobs `dataBlobs`. One query examines up to SLICE_LOGS logs, starting after
- * the name `after`.
+ * Asks which logs have records in the data blobs whose ids are given. One query examines a limited number of logs
+ * (SLICE_LOGS), starting after the name `after`.
  */
 export const FLUSHED_QUERY = tagged(QUERY.flushed, struct({ after: NAME_OR_NOTHING_FIELD, dataBlobs: list(u32, u64) }));
 export type FlushedQuery = codec.ValueOf<typeof FLUSHED_QUERY>;
@@ -239,7 +242,11 @@ export type FlushedRange = codec.ValueOf<typeof FLUSHED_RANGE>;
 /** The answer to FLUSHED_QUERY. `last` is the `after` for the next query, or empty if all logs were visited. */
 export const FLUSHED_RANGES = struct({ last: NAME_OR_NOTHING_FIELD, ranges: repeated(FLUSHED_RANGE) });
 
-/** A client's position in one worker's list of changed logs. Valid only on that worker, until the worker restarts. */
+/**
+ * A client's position in one worker's list of changed logs (server/change-notifier.ts). `notifier` is the random id of
+ * that list, and `sequence` is the number of the last change that the client has seen. A mark is valid only on that
+ * worker, until the worker restarts. It is unrelated to the mark of a state hash.
+ */
 const MARK = struct({ notifier: u64, sequence: u64 });
 export type Mark = codec.ValueOf<typeof MARK>;
 /** A mark that no worker knows. */

@@ -3,9 +3,13 @@
  * Durable Streams, which adds content types, expiry, closing, idempotent producers and forks. A fork is a stream that
  * starts with the records of another stream, its source. ../state/streams.ts has the rules.
  *
- * Each operation and query begins with a `u8 kind`. Omitted fields are 0 or empty. In the `Answer` to an operation
- * (operations.ts), `value` is the log's next index. The first of the `details` is the `logId` of the log's last record,
- * which identifies the log epoch of that record. Some statuses add further details.
+ * Each operation and query begins with a `u8 kind`. Omitted fields are 0 or empty.
+ *
+ * The `Answer` to an operation (operations.ts) has these fields:
+ * - `status` can be one of STREAM_STATUS.
+ * - `value` is the log's next index.
+ * - `details` begins with the id of the log epoch (epochs.ts) that holds the log's last record. Some statuses add
+ *   further details.
  */
 
 import type { ByteReader } from '../../../wire/byte-reader.ts';
@@ -48,7 +52,7 @@ export const STREAM_STATUS = {
    * 1 if the stream is closed.
    */
   duplicate: 56,
-  /** The producer has since begun a newer epoch. Further detail: that epoch. */
+  /** The producer has since begun a newer producer epoch. Further detail: that epoch. */
   staleEpoch: 57,
   /** The producer began a new epoch with a sequence number other than 0. */
   epochNotBegun: 58,
@@ -57,7 +61,10 @@ export const STREAM_STATUS = {
   tooManyProducers: 60,
   /** For `create` of a fork: the source was deleted, replaced or trimmed since the caller looked at it. */
   sourceChanged: 61,
-  /** For `create` of a fork: it would copy records in memory, and too many await a flush already. Retry later. */
+  /**
+   * For `create` of a fork: too many records in memory are waiting for a flush. The fork would add to them, because it
+   * copies the unflushed records of its source. Retry later.
+   */
   flushLags: 63,
 } as const;
 
@@ -92,8 +99,9 @@ const FORK_POINT = struct({
   /** Index of the last record that the fork inherits. */
   lastIndex: u64,
   /**
-   * The index in the HTTP header `stream-fork-offset`; 0 without that header. `subOffset` is the header
-   * `stream-fork-sub-offset`. Both are stored so that a repeated `create` can be recognized.
+   * The fork point as the client requested it. `anchor` is the index in the HTTP header `stream-fork-offset`, or 0
+   * without that header. `subOffset` is the value of `stream-fork-sub-offset`. Both are stored so that a repeated
+   * `create` can be recognized.
    */
   anchor: u64,
   subOffset: u64,
@@ -142,7 +150,10 @@ export interface AppendToStream {
   readonly producer: Producer | null;
   /** The index that the first record must get. 0 accepts any index. */
   readonly at: number;
-  /** If `at` comes from a client's offset, the id of the log epoch in that offset (`isOffsetOf`). 0 accepts any. */
+  /**
+   * If `at` comes from a client's offset, the id of the log epoch that the offset names. `isOffsetOf` checks it.
+   * 0 accepts any epoch.
+   */
   readonly origin: number;
   readonly closes: boolean;
   readonly records: NewRecords;
@@ -155,12 +166,13 @@ export type CreateStream = Extract<StreamOperation, { kind: typeof STREAM_OPERAT
 const ANCESTOR = struct({ id: u64, epochs: EPOCHS, endIndex: u64 });
 export type Ancestor = codec.ValueOf<typeof ANCESTOR>;
 
-/** A fork accepts the offsets of this many generations of ancestors, and refuses those of older ones. */
+/** The most ancestors whose offsets a fork accepts: its source, the source of that source, and so on. */
 export const MAX_ANCESTORS = 64;
 
 /**
- * Whether an offset is valid in `stream`. The offset points before the record `index`, and was issued by the log epoch
- * with the id `origin`. It is valid if that epoch is part of the stream's history, directly or through an ancestor.
+ * Whether a client's offset is valid in `stream`. An offset has two parts: `index` is the next record, and `origin` is
+ * the id of the log epoch that holds the record before it. The offset is valid if `stream` has that earlier record from
+ * the same epoch, either as its own or inherited from an ancestor. An `origin` of 0 is always valid.
  */
 export const isOffsetOf = (
   stream: Pick<Description, 'id' | 'epochs' | 'ancestors'>,
@@ -198,7 +210,8 @@ export function mediaTypeOf(contentType: string): string {
 
 /**
  * Returns the extra time that a stream lives beyond its TTL. Every read must renew the TTL, but a renewal is a write to
- * the log. Thanks to the extra time, one renewal can stand for all reads during that time.
+ * the log. So after a renewal, a server skips further renewals for this long. The stream still lives for a full TTL
+ * after the last read.
  */
 export const graceMillis = (ttlSeconds: number): number => Math.min(ttlSeconds * 100, 60_000);
 

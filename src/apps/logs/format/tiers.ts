@@ -84,10 +84,11 @@ const OPERATIONS = {
   /** Declares that the runs in `moves` lie back to back in the data blob. Answers with how many moves were accepted. */
   [TIER_OPERATION.commitDataBlob]: struct({ dataBlob: u64, moves: list(u32, MOVE) }),
   /**
-   * Drops the records before `firstIndex`, provided that the log still has this `retention`. The cut may fall inside an
-   * extent, which `dataBlob` and `offset` identify. If that extent is the first that remains, it is shortened by `skip`
-   * bytes, so that it begins with the record `firstIndex`. `oldestMillis` is the time of that record. The leader
-   * supplies `skip` and `oldestMillis`, because the state machine cannot read data blobs.
+   * Drops the records before `firstIndex`, provided that the log still has this `retention`.
+   *
+   * The other fields are for a cut that falls inside an extent. The state machine cannot read data blobs, so the leader
+   * has read that extent. `dataBlob` and `offset` identify it. The record `firstIndex` begins `skip` bytes into it, and
+   * has the time `oldestMillis`. If the extent is the log's first after the cut, it loses its first `skip` bytes.
    */
   [TIER_OPERATION.cut]: struct({
     ...LOG_IDENTITY,

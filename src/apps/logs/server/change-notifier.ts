@@ -49,8 +49,8 @@ export class ChangeNotifier {
         millis: waitMillis,
         caller,
         attempt: async () => {
-          // A worker that is cut off from the cluster would keep answering that nothing has changed. On such a worker,
-          // the read barrier fails instead.
+          // A worker that is cut off from the cluster would keep answering that nothing has changed. So first wait
+          // until this worker has applied all acknowledged writes. On a worker that is cut off, that wait fails.
           if (isFirst) await this.#host.barrier(caller.timeoutMillis);
           isFirst = false;
           return this.#changes(query);
@@ -155,5 +155,8 @@ export class RecentChanges {
   }
 }
 
-/** Copies a name. The name is a slice of a long string, and V8 would keep that whole string alive for the slice. */
+/**
+ * Copies a log's name. The name was split from one string with the names of all changed logs, and V8 would keep that
+ * whole string alive for as long as the name is remembered.
+ */
 const copyOf = (name: string): string => Buffer.from(name, 'latin1').toString('latin1');

@@ -32,7 +32,10 @@ import { readTokenPage } from './read-token-page.ts';
  * Maximum number of pages that are built from data blobs concurrently. Further reads wait without holding any buffers.
  */
 const MAX_FLUSHED_READS = 16;
-/** After a data blob could not be read, the worker catches up with the replicated log. This is the timeout for that. */
+/**
+ * A data blob may be unreadable because compaction has just moved its records. The worker then catches up with the
+ * replicated log to learn their new place (see `#resolve`). This is the timeout for catching up.
+ */
 const BARRIER_MILLIS = 5000;
 const INDEX_BYTES = 8;
 const NOTHING = new Uint8Array(0);
@@ -61,7 +64,7 @@ export class PageReader {
         ? null
         : await readTokenPage(this.#dataBlobs, decodeFlushedPage(answer)!, query);
     if (tokenPage !== null) return tokenPage;
-    // If this read must wait in the queue, discard the answer to save memory. The state machine is queried again later.
+    // If this read must wait for the semaphore, discard the answer to save memory, and query again after the wait.
     if (!this.#reading.isFree) answer = null;
     return await this.#reading.run(1, async () =>
       this.#resolve(answer ?? (await ask(encodeRead(query))), query, ask, (flushed) => this.#assemble(flushed, query)),
@@ -122,7 +125,8 @@ export class PageReader {
     for (const extent of wanted) if (extent.records === undefined && !isLong(extent)) this.#cache.readAhead(extent);
     let end = 0;
     for (const extent of extents) {
-      // End the page at an extent's boundary, so that a sequential reader needs each extent for one page only.
+      // Stop before an extent that does not fit. If the page ended inside that extent, a sequential reader would need
+      // the same extent again for its next page.
       if (page.isFull || (page.bytes > 0 && page.bytes + extent.bytes > PAGE_BYTES)) return page.encode();
       if (isLong(extent) && extent.oldestMillis >= query.sinceMillis) return page.announce(extent);
       try {
@@ -208,8 +212,8 @@ class PageBuilder {
 
 const MAX_CACHED_BYTES = 16 * 1024 * 1024;
 /**
- * Reading ahead pauses while this many bytes are being loaded. Any further bytes would be evicted from the cache before
- * they are used.
+ * The cache does not read ahead while this many bytes are being loaded. If it read much further ahead, it would evict
+ * ranges before they are used.
  */
 const MAX_LOADING_BYTES = MAX_CACHED_BYTES / 2;
 

@@ -34,8 +34,10 @@ export async function readTokenPage(
 
 /**
  * Returns the extents to cover with read tokens: the first extents of the page, as many as fit into `readTokenBytes`.
- * Stops at an extent whose last records the reader does not want, and returns nothing for a search by time. In both
- * cases, the worker delivers the records itself.
+ * The first extent is taken even if it is larger.
+ *
+ * A token covers all records of an extent, so the list ends before an extent that reaches beyond the reader's `limit`.
+ * For a search by time, the list is empty. If the list is empty, the worker delivers the records itself.
  */
 function wantedOf(
   { extents, head }: FlushedPage,
@@ -55,8 +57,8 @@ function wantedOf(
 }
 
 /**
- * Returns the byte ranges to fetch for an extent. That is normally one range. An extent in memory needs none, and a
- * record above PART_BYTES needs several.
+ * Returns the byte ranges to fetch for an extent. That is normally one range. An extent that carries its own `records`
+ * needs none, and a single record larger than PART_BYTES needs several.
  */
 function rangesOf(extent: Extent): DataBlobRange[] {
   const { dataBlob, offset, bytes, records } = extent;
@@ -70,13 +72,15 @@ function rangesOf(extent: Extent): DataBlobRange[] {
 }
 
 /**
- * Divides the extents into requests of at most PAGE_BYTES each. A larger range gets a request of its own. Small
- * requests can be spread over several scribes, and do not delay a scribe's appends for long.
+ * Groups the byte ranges of the extents into requests of at most PAGE_BYTES each. A larger range gets a request of its
+ * own. Each request gets one read token. Requests are kept small so that they can be spread over several scribes, and
+ * do not delay a scribe's appends for long.
  */
 function requestsFor(extents: readonly Extent[]): DataBlobRange[][] {
   const requests: DataBlobRange[][] = [];
   let bytes = Number.POSITIVE_INFINITY;
   for (const { dataBlob, offset, length } of extents.flatMap(rangesOf)) {
+    // Scribes send whole blocks, which can add almost one block at each end of the range.
     const inBlocks = length + 2 * BLOB_BLOCK_BYTES;
     if (bytes + inBlocks > PAGE_BYTES) {
       requests.push([]);

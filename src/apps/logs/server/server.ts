@@ -144,7 +144,10 @@ export class LogServer implements BuiltInService {
     }
   }
 
-  /** Wakes the requests that wait for changed logs. `given` is the state machine's `LogsReport` for one batch. */
+  /**
+   * Called after the state machine has applied a batch. Wakes the requests that wait for the logs that have changed.
+   * `given` is a `LogsReport`: the names of those logs, wrapped in an object while expiry is on hold after a restore.
+   */
   applied(given: unknown): void {
     const report = given as LogsReport | undefined;
     const isHeld = typeof report === 'object' && report !== null;
@@ -166,7 +169,7 @@ export class LogServer implements BuiltInService {
   /** Called when the worker's role or the cluster's configuration has changed. */
   changed(): void {
     this.#flusher.roleChanged();
-    // Refresh the summary even though no log has changed, because the configuration says which data blobs are cold.
+    // The configuration says which data blobs are cold, so refresh the summary. The empty string means: no log changed.
     this.#summary.applied('');
     this.#planSweep();
   }
@@ -227,9 +230,11 @@ class WaitingPages {
         return await this.#page(query);
       },
       isFinal: (page) => {
+        // An answer that lists extents points to flushed records, so there is something to read.
         if (namesExtents(page)) return true;
         const head = decodePageHead(page);
         firstId ??= head.id;
+        // The id changes if the log is created or deleted during the wait, which also ends the wait.
         return head.id !== firstId || isWorthSending(head, query);
       },
     });

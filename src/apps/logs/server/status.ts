@@ -48,7 +48,8 @@ export interface LogsStatus {
   /** Total size of the records of all logs, in memory and in data blobs. */
   readonly bytes: number;
   /**
-   * Where the records are. `tailBytes` are in each worker's memory, and `dataBlobBytes` are in `dataBlobs` data blobs.
+   * Where the records are. `tailBytes` is the size of those in each worker's memory. `dataBlobs` is the number of data
+   * blobs, and `dataBlobBytes` is their total size.
    */
   readonly storage?: {
     readonly tailBytes: number;
@@ -57,7 +58,7 @@ export interface LogsStatus {
     /** The part of `dataBlobBytes` that is cold: it is in the archive, and scribes need not keep it. Absent if 0. */
     readonly coldBytes?: number;
   };
-  /** Set on the leader while its flushing or compaction fails: the error. If the failure lasts, appends are refused. */
+  /** Why flushing or compaction is failing. Only the leader sets this. If the failure lasts, appends are refused. */
   readonly flushError?: string;
   /** Set while expiry and timers are on hold after a restore. Unlike the other fields, it is never out of date. */
   readonly isHeld?: boolean;
@@ -125,7 +126,7 @@ export function updateLogsAlarms(alarms: Alarms, logs: LogsStatus, leads: boolea
 
 /**
  * Raises an alarm about `groups`, or clears it if the list is empty. The names of groups and logs are user data, so
- * they go in the alarm's `cause` and not in its message.
+ * they go in the alarm's `cause`: bug reports include an alarm's message, but leave out its cause.
  */
 function updateGroupAlarm(alarms: Alarms, kind: AlarmKind, problem: string, groups: readonly GroupStats[]): void {
   const message = groups.length === 0 ? null : `${problem} ${formatCounted(groups.length, 'consumer group')}`;

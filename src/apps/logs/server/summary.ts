@@ -24,7 +24,10 @@ import type { Ask, LogHost } from './host.ts';
 import type { LogStats, LogsStatus } from './status.ts';
 
 const REFRESH_MILLIS = 1000;
-/** Each call of `applied` reports one list of changed logs. The sample holds at most this many such lists. */
+/**
+ * The state machine reports which logs have changed as lists of names (see `LogSummary.applied`). The sample holds at
+ * most this many such lists.
+ */
 const MAX_SAMPLES = 32;
 
 /** Fetches further fields of the summary, such as those of consumer groups. It is called at each refresh. */
@@ -41,7 +44,10 @@ export class LogSummary {
    * sample is full, every second list is discarded and `stride` doubles.
    */
   #sample = { lists: [] as string[], stride: 1, seen: 0 };
-  /** The current pass: the last name visited, the bytes so far, and whether a log has changed since the pass began. */
+  /**
+   * The current pass. `after` is the name of the last log that it has measured, and is empty between passes. `bytes` is
+   * the total size of its slices so far. `isOutdated` is true if a log has changed since the pass began.
+   */
   readonly #pass = { after: '', bytes: 0, isOutdated: false };
   /** Whether the first pass has finished. Until then, slices are measured without a pause. */
   #hasPassed = false;

@@ -14,7 +14,8 @@ export const MAX_WAITERS = 65_536;
 const RETURN_TRIP_MILLIS = 250;
 
 /**
- * A request that may wait. `attempt` computes its result, and `isFinal` says whether that result is worth returning.
+ * A request that may wait. `attempt` computes its result. `isFinal` returns true if that result can be returned at
+ * once, and false if the request should wait for a change.
  */
 export interface Wait<Result> {
   /** A change of any of these logs leads to another attempt. */

@@ -50,8 +50,8 @@ export class WaitingConsumers {
     const answer = await this.#host.read(question, caller.timeoutMillis);
     const first = OFFER.decode(answer);
     if (first === null || query.waitMillis === 0) return answer;
-    // `#waiters` wakes requests by the name of a log. This name has a space, so no log can have it, and only `wake`
-    // below wakes this request.
+    // `#waiters` holds requests until a log with a given name changes. Wait for a made-up name, so that only `wake`
+    // below wakes this request. The name contains a space, which no real log's name can.
     const waitName = `consumer ${++this.#lastWaiter}`;
     let outcome = null as Outcome | null;
     const wake = (given: Outcome): void => {
@@ -68,7 +68,7 @@ export class WaitingConsumers {
     return OFFER.encode(outcome.offer);
   }
 
-  /** True if calls of `changed` can be skipped, because no group has a queue. */
+  /** True if no group has a queue. `changed` then does nothing, and need not be called. */
   get isIdle(): boolean {
     return this.#queues.size === 0;
   }
@@ -103,8 +103,8 @@ class Queue {
   /** The time at which the queue stops expecting the woken consumers to reserve the `#promised` records. */
   #promisedUntil = 0;
   /**
-   * How many consumers are woken for each record. The number doubles whenever the woken consumers fail to respond, so
-   * that a connected consumer is reached quickly even if many have disconnected.
+   * The factor by which the queue wakes more consumers than the available records need. It doubles whenever the woken
+   * consumers reserve nothing in time, so that a connected consumer is reached quickly even if many have disconnected.
    */
   #overbooking = 1;
   /** The group's running total of reserved records, as of the last offer. An increase shows that consumers respond. */
@@ -152,7 +152,7 @@ class Queue {
     this.#endIfIdle();
   }
 
-  /** Wakes enough consumers to take what `offer` has, and schedules the next check. */
+  /** Wakes enough consumers to reserve the records of `offer`, and schedules the next check. */
   #share(offer: Offer): void {
     const now = this.#clock.now();
     const available = offer.ready + Math.min(1, offer.exhausted.length);
@@ -186,9 +186,10 @@ class Queue {
   /**
    * Removes the queue if no consumer is waiting and `#promised` is 0.
    *
-   * `#promised` must survive even when no consumer is waiting. If this worker's clock is ahead of the leader's, the
-   * worker offers records that the leader does not yet consider due. The woken consumer then gets no record, and waits
-   * again. A new queue would wake that consumer immediately, and this would repeat in a tight loop.
+   * The queue must stay while `#promised` is above 0, even without consumers, or the following could become a tight
+   * loop. If this worker's clock is ahead of the leader's, the worker offers records that the leader does not yet
+   * consider due. The woken consumer then gets no record, and waits again. A new queue would know nothing of the first
+   * offer, and would wake the consumer again immediately.
    */
   #endIfIdle(): void {
     if (this.#consumers.length > 0 || this.#promised > 0) return;

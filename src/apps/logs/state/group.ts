@@ -3,12 +3,18 @@
  * and the pending records: those that were taken and not acknowledged. It has only indexes, never the bytes of a
  * record.
  *
- * A consumer first reserves a record, and then reports a delivery, which means that it passes the record to a handler.
- * Only deliveries count towards `maxDeliveries`; reservations do not. If a delivery's deadline passes with no response,
- * the record may have crashed its consumer. The record is then a suspect, and is handed out alone.
+ * A record goes through these steps:
+ * 1. A consumer reserves the record, and gets a token: a number that it must present in later operations on the record.
+ * 2. The consumer reports a delivery, which means that it passes the record to a handler. Only deliveries count towards
+ *    `maxDeliveries`; reservations do not.
+ * 3. The consumer acknowledges the record, which finishes it, or releases the record for another attempt.
  *
- * A record that has used up `maxDeliveries` is exhausted. It is copied to the dead-letter log, and the copy is called a
- * letter. A user can later send letters back to the group, which then delivers their records again.
+ * Reservations and deliveries have deadlines. Once its deadline has passed, a record is "due" and can be reserved
+ * again. If a delivery ends that way, the record may have crashed its consumer. The record is then a "suspect", and is
+ * reserved only on its own, never together with other records.
+ *
+ * A record that has used up `maxDeliveries` is "exhausted". It is copied to the dead-letter log, and the copy is called
+ * a "letter". A user can later "send back" letters to the group, which then delivers their records again.
  */
 import type { ByteReader } from '../../../wire/byte-reader.ts';
 import type { ByteWriter } from '../../../wire/byte-writer.ts';
@@ -49,26 +55,32 @@ interface Pending {
   /** The token of the current reservation, with which its consumer can begin the next delivery; 0 if there is none. */
   reservation: number;
   /**
-   * The end of the record's deadline or delay. From this time on the record is due, and any consumer may reserve it.
+   * The time from which the record is due, so that any consumer may reserve it. This is the deadline of the current
+   * reservation or delivery, or the end of the delay that a consumer asked for when it released the record.
    */
   dueMillis: number;
   /** The last attempt to move the record to the dead-letter log did not succeed. */
   isRefused: boolean;
   isSuspect: boolean;
   /**
-   * The record gets another delivery even if it has reached `maxDeliveries`, because its handler may never have run.
+   * True if the record gets another delivery even after it has reached `maxDeliveries`. The flag is set when the last
+   * delivery may have ended before the record's handler began.
    */
   isExcused: boolean;
 }
 
 /**
- * Maximum number of exhausted records in an offer. The consumer holds all their bytes in memory while it moves them.
+ * Maximum number of exhausted records in an offer. The consumer that gets the offer moves these records to the
+ * dead-letter log, and holds all their bytes in memory while it does so.
  */
 const MAX_EXHAUSTED_OFFERED = 32;
 /** A `dueMillis` that has passed on every clock, even on a worker whose clock is behind the leader's. */
 const AT_ONCE = 0;
 
-/** Whether a due record must be handed out alone. If it still has a token, its last delivery ended with no response. */
+/**
+ * Whether a due record is a suspect, which must be reserved on its own. A due record that still has a delivery's token
+ * is a suspect too, because that delivery reached its deadline with no response.
+ */
 const comesAlone = ({ isSuspect, token }: Pending): boolean => isSuspect || token !== 0;
 
 export class Group {
@@ -90,8 +102,8 @@ export class Group {
   /** The records that were sent back and are not pending yet. They are handed out before new records. */
   readonly #queued = new Set<number>();
   /**
-   * Running total of reserved records and of attempts to move a record to the dead-letter log. Workers watch it to see
-   * whether consumers respond to offers.
+   * A counter that increases by one for each record that is reserved, and for each attempt to move a record to the
+   * dead-letter log. After a worker has sent offers, a rise in this counter shows that consumers are acting on them.
    */
   #taken = 0;
   #deadLetters = 0;
@@ -108,7 +120,10 @@ export class Group {
     return this.#letters;
   }
 
-  /** Whether the log `name` is this group's dead-letter log, or a former one that still has letters to send back. */
+  /**
+   * Whether the log `name` is this group's dead-letter log. A former dead-letter log counts too, as long as it has
+   * letters that can be sent back.
+   */
   keepsLettersIn(name: string): boolean {
     return name === this.settings.deadLetter || (name === this.#letters.log && this.#hasLetters());
   }
@@ -160,8 +175,8 @@ export class Group {
     const record = this.#pending.get(index);
     if (token === 0 || record === undefined || (token !== record.token && token !== record.reservation)) return false;
     const isDelivered = token === record.token;
-    // The consumer of the current delivery is alive after all, so cancel any reservation that another consumer has
-    // made.
+    // If the token is that of the current delivery, its consumer is alive, even if it has missed the deadline. Cancel
+    // any reservation that another consumer has made since the deadline.
     if (isDelivered) record.reservation = 0;
     switch (kind) {
       case GROUP_OPERATION.ack:
@@ -169,9 +184,9 @@ export class Group {
         break;
       case GROUP_OPERATION.deliver:
       case GROUP_OPERATION.deliverShared: {
-        // With `deliverShared`, the consumer handles several records concurrently, and another record may crash it
-        // before this record's handler begins. So a first delivery of this kind cannot exhaust the record. Otherwise a
-        // record could become a dead letter without having been tried.
+        // With `deliverShared`, the consumer handles several records concurrently. One of the other records may crash
+        // the consumer before this record's handler begins. With `maxDeliveries: 1`, this record would then become a
+        // dead letter without ever having been tried. So a first delivery of this kind never exhausts the record.
         const isExcused = kind === GROUP_OPERATION.deliverShared && record.deliveries === 0;
         if (!isDelivered)
           Object.assign(record, { deliveries: record.deliveries + 1, token, reservation: 0, isExcused });
@@ -200,8 +215,9 @@ export class Group {
    * Moves a record to the dead-letter log by calling `append`, if the record is exhausted and due. Returns whether the
    * record moved. If `append` returns false, the record stays pending, and is due again after `ackMillis`.
    *
-   * A record that is too long for a command takes two operations, and `append` returns false in the first.
-   * `isSecondStep` is true for the second operation, which is accepted even though the record is not due again yet.
+   * A record that is too long for a command is moved by two operations. In the first, `append` returns false, and the
+   * consumer only learns what it needs to build the dead letter. The second operation carries the finished letter.
+   * @param isSecondStep True for that second operation, which need not wait until the record is due again.
    */
   moveDeadLetter(
     index: number,
@@ -225,8 +241,11 @@ export class Group {
   }
 
   /**
-   * Queues the record of a dead letter for delivery, and returns a SEND_BACK code. Letters must be sent back in order,
-   * so that one number is enough to track them: those before `#letters.from` have been sent back.
+   * Queues the record of a dead letter for another delivery, and returns a SEND_BACK code. Letters must be sent back in
+   * order, so that `#letters.from` alone tells which have been sent back: all letters before that index.
+   *
+   * `index` is the record's index in the group's log. `letter` is the letter's index in the dead-letter log `logId`.
+   * `after` is the index of the group's previous letter, or 0, and is used to enforce the order.
    */
   sendBack({ logId, after, letter, index }: SendBack): number {
     const { from, end } = this.#letters;
@@ -252,8 +271,9 @@ export class Group {
     const exhausted: Located[] = [];
     let ready = 0;
     let dueMillis = 0;
-    // Offer only what one `reserve` would return, which stops at a suspect. Otherwise the worker would expect the
-    // consumer that it wakes to take the remaining records too, and would wake no other consumer for them.
+    // The worker wakes enough consumers to take `ready` records. But `reserve` stops at a suspect, so a consumer cannot
+    // take the records beyond it in the same call. If `ready` counted those records, the worker would expect that
+    // consumer to take them, and would wake no other consumer. So `limit` caps `ready` at what one `reserve` returns.
     let limit = Number.POSITIVE_INFINITY;
     for (const [index, record] of this.#pending) {
       if (record.dueMillis > nowMillis) dueMillis = Math.min(dueMillis || record.dueMillis, record.dueMillis);

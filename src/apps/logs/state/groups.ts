@@ -49,7 +49,7 @@ const DEFAULTS: GroupSettings = { ackMillis: 30_000, maxPending: 1000, maxDelive
 const MAX_GROUPS_IN_LOG = 100;
 /**
  * The limit for the sum of `maxPending` over all groups. (`maxPending` is how many unacknowledged records a group may
- * have.) A group's full `maxPending` is counted when the group is opened, so no group can starve another later.
+ * have.) Opening a group reserves its full `maxPending` out of this limit, so no group can starve another later.
  */
 const MAX_RESERVED = 1_000_000;
 /** A group with a smaller `maxPending` still counts this much towards MAX_RESERVED. This caps the number of groups. */
@@ -101,8 +101,8 @@ export class Groups {
   }
 
   /**
-   * Whether any group keeps its dead letters in the log `name`. Such a log refuses ordinary appends. Dead letters can
-   * be sent back to their group for a retry, so a forged one would make the group handle a record that never existed.
+   * Whether any group keeps its dead letters in the log `name`. Such a log refuses ordinary appends, because they could
+   * forge a dead letter. If that letter were sent back for a retry, the group would handle a record that never existed.
    */
   keepLettersIn(name: string): boolean {
     if (this.#byLog.size === 0) return false;
@@ -180,8 +180,8 @@ export class Groups {
   }
 
   /**
-   * Returns the number of groups, and the status of up to MAX_SHOWN of them. Groups that need an operator come first,
-   * and then those that lag most.
+   * Returns the number of groups, and the status of up to MAX_SHOWN of them. Stuck groups (see `Group.isStuck`) come
+   * first, and then those that lag most.
    */
   #lagging(): Lagging {
     const all = [...this.#byLog].flatMap(([log, groups]) => {
@@ -226,9 +226,11 @@ export class Groups {
   }
 
   /**
-   * Moves a record to the group's dead-letter log. Normally the operation `deadLetter` carries the record. A record
-   * that is too long for this takes two steps: `deadLetter` without the record only returns `details`, from which the
-   * consumer builds the dead letter, and `longDeadLetter` then appends that dead letter.
+   * Moves a record to the group's dead-letter log. Normally the operation `deadLetter` carries the record's bytes. A
+   * record that is too long for this takes two operations:
+   * 1. `deadLetter` without the bytes moves nothing. The `details` of its answer give the number of deliveries, and say
+   *    whether the dead-letter log holds JSON. With these, the consumer builds the dead letter itself.
+   * 2. `longDeadLetter` appends that dead letter.
    */
   #moveDeadLetter(group: Group, operation: MoveDeadLetter, context: EntryContext): Answer {
     const { log, index } = operation;
@@ -248,8 +250,9 @@ export class Groups {
   }
 
   /**
-   * Returns a new id or token, which is at least the entry's index. Entry indexes jump ahead after a restore, so a
-   * restored cluster never repeats a number that the original cluster gave out after the backup.
+   * Returns a new group id or reservation token, which is at least the index of the log entry that is being applied.
+   * Indexes jump ahead after a restore, so a restored cluster never repeats a number that the original cluster gave out
+   * after the backup.
    */
   #nextNumber({ index }: EntryContext): number {
     this.#lastNumber = Math.max(this.#lastNumber + 1, index);

@@ -3,8 +3,8 @@
  * its result has one answer for each. This file decodes commands and answers queries. The state is in the other files:
  *
  * - table.ts has all logs by name, with their fences and cursors, and applies the operations.
- * - records.ts has the records of one log. The newest records are in memory (the tail). Of the older, flushed records
- *   it has only the locations (the extents).
+ * - records.ts has the records of one log. The newest records are in memory (the tail). Older records have been flushed
+ *   to data blobs, and only their locations (the extents) are in memory.
  * - groups.ts has the consumer groups, and streams.ts has what the HTTP protocol Durable Streams adds to a log.
  * - tiers/ tracks the data blobs, and plans and applies the work of the leader's flusher.
  *
@@ -130,7 +130,8 @@ function list(table: LogTable, { prefix, after }: { prefix: string; after: strin
 
 /**
  * Answers a FLUSHED_QUERY: returns, for each log, the range of records that are stored in the given data blobs. One
- * query examines at most SLICE_LOGS logs, in name order, beginning after the name `after`.
+ * query examines at most SLICE_LOGS logs, in name order, beginning after the name `after`. The answer's `last` is the
+ * `after` for the next query, or empty if no logs remain.
  */
 function flushedIn(table: LogTable, { after, dataBlobs }: FlushedQuery): Uint8Array {
   const wanted = new Set(dataBlobs);
@@ -152,7 +153,10 @@ function flushedIn(table: LogTable, { after, dataBlobs }: FlushedQuery): Uint8Ar
   return FLUSHED_RANGES.encode({ last: '', ranges });
 }
 
-/** An answer lists extents until they cover about this many bytes: one page, plus some for the worker to read ahead. */
+/**
+ * The answer to a read of flushed records lists extents until they cover about this many bytes. The first PAGE_BYTES
+ * are for the requested page, and the rest lets the worker read ahead.
+ */
 const LISTED_BYTES = 5 * PAGE_BYTES;
 const MAX_LISTED_EXTENTS = 64;
 
@@ -166,9 +170,10 @@ function pageOf(records: Records, head: Uint8Array, from: number, limit: number)
   const extents: Extent[] = [];
   let position = records.positionOf(from);
   let bytes = 0;
+  // Some extents are not in a data blob yet, and carry their records with them. Those records make the answer larger.
   let bytesInMemory = 0;
-  // List at least two extents. In a read that starts at a given time, all records of the first extent may be too old,
-  // and the page would be empty without a second extent.
+  // List at least two extents. If a read starts at a given time, `from` is only a lower bound (see `indexSince`). All
+  // records of the first extent may then be too old, and the page would be empty without a second extent.
   const wantsMore = (): boolean =>
     extents.length < 2 || (bytes < LISTED_BYTES && bytesInMemory < PAGE_BYTES && extents.length < MAX_LISTED_EXTENTS);
   for (; position < records.extents.length && wantsMore(); position++) {

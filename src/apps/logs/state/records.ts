@@ -1,13 +1,15 @@
 /**
  * The records of one named log, as the state machine holds them: a list of extents, which locate older records in data
- * blobs, followed by the tail, which has the newest records in memory.
+ * blobs, followed by the tail, which has the newest records in memory. An extent can also be in memory until the next
+ * flush (see `#sealTail`). The `Ledger`, which all logs share, counts the bytes that they use in memory and data blobs.
  *
  * The state machine cannot read a data blob, so it cannot split an extent. Two kinds of extent therefore contain
  * records that are not part of the log, until the leader rewrites these extents:
  *
  * - After a trim, the first extent may begin with dropped records. `firstIndex` hides them.
  * - A fork is a log that starts with the records of another log, and shares its extents. The last shared extent may
- *   have a "foreign end": records from after the fork point. They are hidden because an extent is only valid up to the
+ *   have a "foreign end": records that the other log got after the fork point. They are hidden because an extent is
+ *   only valid up to the index at which the next extent, or the tail, begins.
  *   index at which the next extent, or the tail, begins.
  */
 import type { ByteReader } from '../../../wire/byte-reader.ts';
@@ -27,7 +29,10 @@ export class Records {
   /** Other classes may read `extents`, `tail` and `origins`, but must not change them. */
   readonly extents: Extents;
   readonly tail = new Tail();
-  /** The log entries in which the in-memory records arrived, which makes flushing cheaper. Null if none is known. */
+  /**
+   * The Raft entries in which the in-memory records arrived. A flush can refer the scribes to these entries instead of
+   * sending the bytes again. Null if no origin is known.
+   */
   origins: Origins | null = null;
   readonly #ledger: Ledger;
   #firstIndex = 1;
@@ -61,7 +66,10 @@ export class Records {
     this.#ledger.tailBytes += RECORD_HEADER_BYTES + record.length;
   }
 
-  /** Appends records that lie in the out-of-line value of the command that is being applied. */
+  /**
+   * Appends records that lie in the out-of-line value of the command that is being applied. These records are already
+   * in a data blob, so they become extents at once and never enter the tail.
+   */
   appendOutOfLine({ offset, runs }: OutOfLineRecords, oldestMillis: number): void {
     const { dataBlob, offset: start } = this.#ledger.source!.outOfLineValue!;
     const { extents, tail } = this;
@@ -82,8 +90,11 @@ export class Records {
   }
 
   /**
-   * Turns the tail into in-memory extents, so that an extent of out-of-line records can follow. All workers must get
-   * the same extents. So their boundaries depend only on the records, not on the tail's buffers, which may differ.
+   * Turns the tail into in-memory extents. Extents always come before the tail, so the tail must be empty before an
+   * extent of out-of-line records is added.
+   *
+   * All workers must get the same extents, but their tails may be split into buffers differently. So the boundaries of
+   * the extents depend only on the records.
    */
   #sealTail(): void {
     const { extents, tail } = this;
@@ -124,7 +135,7 @@ export class Records {
     return fork;
   }
 
-  /** Returns the position in `extents` of the record `index`, or the number of extents if the record is in the tail. */
+  /** Returns the position of the extent that holds the record `index`, or `extents.length` if it is in the tail. */
   positionOf(index: number): number {
     if (index >= this.tail.firstIndex) return this.extents.length;
     return Math.max(0, this.extents.countBelow('firstIndex', index + 1) - 1);
@@ -161,9 +172,11 @@ export class Records {
   }
 
   /**
-   * Switches some records to their new place, `extent`, to which a flush or compaction has copied them. Their old place
-   * is released: either the start of the tail, or whole extents. Returns false, and changes nothing, if the indexes,
-   * sizes or times do not match. Some of the records may have been trimmed since they were copied.
+   * Switches some records to `extent`, to which a flush or a compaction has copied them, and releases their old place:
+   * either the start of the tail, or whole extents.
+   *
+   * Returns false, and changes nothing, if the indexes, size or time of `extent` do not match the records of this log.
+   * `extent` may begin with records that were trimmed after the copy was made.
    */
   place(extent: Extent): boolean {
     const end = extent.firstIndex + extent.count;
@@ -199,8 +212,11 @@ export class Records {
   }
 
   /**
-   * Whether `extent` has the same records as `held`, possibly preceded by records that were trimmed since. The caller
-   * has checked that both end with the same record. If `isSizeKnown` is false, `held.bytes` is only a lower bound.
+   * Whether `extent` has the same records as `held`, possibly preceded by records that were trimmed since the copy.
+   *
+   * @param extent the new copy. The caller has checked that it ends with the same record as `held`.
+   * @param held the records in their old place, which the copy is to replace.
+   * @param isSizeKnown false if `held.bytes` is too low, because it leaves out an extent that has a foreign end.
    */
   #covers(extent: Extent, held: Pick<Extent, 'firstIndex' | 'bytes' | 'oldestMillis'>, isSizeKnown = true): boolean {
     if (extent.firstIndex < held.firstIndex)

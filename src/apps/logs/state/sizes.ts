@@ -1,7 +1,8 @@
 /**
  * Answers the SIZES_QUERY, from which a worker builds the summary of named logs in its status. Measuring all logs in
- * one query would delay commands for too long. So a query measures only the logs in `names`, and the next SLICE_LOGS
- * logs in order of name after the name `after`.
+ * one query would delay commands for too long. So one query measures only:
+ * - the logs that it lists in `names`;
+ * - one slice of all logs: the first SLICE_LOGS logs whose names sort after the query's `after`.
  */
 import { type LogSize, type Sizes, type SizesQuery, SLICE_LOGS, TOP_LOGS } from '../format/queries.ts';
 import type { LogTable } from './table.ts';

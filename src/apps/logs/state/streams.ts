@@ -47,7 +47,7 @@ interface Log extends Lineage {
 /** The methods of the table of logs (table.ts) that `Streams` uses. */
 export interface StreamLogs {
   at(name: string): Log;
-  /** Whether expiry is suspended. A restore can suspend it until an operator releases the hold. */
+  /** Whether the cluster is on hold after a restore. No stream expires until an operator releases the hold. */
   isHeld(): boolean;
   isForDeadLetters(name: string): boolean;
   /** Whether the limit on the number of logs allows one more. */
@@ -359,14 +359,15 @@ export class Streams {
 const outranksClosure = ([status]: ProducerRejection): boolean =>
   status === STREAM_STATUS.duplicate || status === STREAM_STATUS.staleEpoch;
 
-/**
- * Where a fork came from. `anchor` and `subOffset` are the fork point as the HTTP request gave it. They are kept to
- * recognize a retry of the `create`.
- */
+/** Where a fork came from. */
 interface Parentage {
   readonly sourceId: number;
   /** The records before this index were inherited from the source. */
   readonly endIndex: number;
+  /**
+   * `anchor` and `subOffset` are the fork point that the client requested (see `FORK_POINT` in ../format/streams.ts).
+   * They are kept to recognize a retry of the `create`.
+   */
   readonly anchor: number;
   readonly subOffset: number;
   /** A copy of the source's epochs, because the source may be deleted before the fork. */

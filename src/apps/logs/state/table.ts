@@ -5,6 +5,10 @@
  *
  * A typed state machine also embeds a table, and appends its events to logs in it. Such logs are "owned": clients can
  * read them, but cannot append to them.
+ *
+ * Restoring a cluster from an archive can lose the newest entries, the "lost history". Clients may still remember ids
+ * and fences from that history, so these numbers must not be given out again. The table ensures this by never giving
+ * out a number below the index of the current entry: after such a restore, the indexes jump past the lost ones.
  */
 
 import type { RestoreMark } from '../../../core/types.ts';
@@ -93,7 +97,10 @@ export class LogTable {
   });
   readonly #logs = new Map<string, Log>();
   readonly #names = new SortedNames();
-  /** The owned logs that the running code has passed to `declare`. They cannot be deleted. Not stored in snapshots. */
+  /**
+   * The logs that the running typed state machine has declared for its events (see `declare`). They cannot be deleted.
+   * Not stored in snapshots.
+   */
   readonly #declared = new Set<string>();
   /**
    * The highest fence so far. All logs share this counter, so a fence never becomes valid again after its log is
@@ -150,8 +157,8 @@ export class LogTable {
   }
 
   /**
-   * Begins a new epoch in every log after a restore, and begins a hold if the restore requested one. A hold that is
-   * already in force continues, so that restoring or recovering a held cluster does not make its records expire.
+   * Called after the cluster was restored. Begins a new epoch in every log, and a hold if the restore requested one. A
+   * hold that is already in force continues, so that restoring or recovering a held cluster makes no records expire.
    */
   clusterRestored({ holds }: RestoreMark, { index }: EntryContext): void {
     this.#isHeld ||= holds;
@@ -164,8 +171,9 @@ export class LogTable {
   }
 
   /**
-   * Makes `name` an owned log that is not closed and cannot be deleted. `isJson` says whether its records are JSON, and
-   * is ignored if the log has ever had records.
+   * Declares `name` as a log for a typed state machine's events. The log is created if necessary, and from now on is
+   * owned, open for events, and protected from deletion. `isJson` says whether its records are JSON. It is ignored if
+   * the log has ever had records.
    */
   declare(name: string, isJson: boolean): void {
     const log = this.#open(name);
@@ -203,7 +211,7 @@ export class LogTable {
    */
   #begin(name: string | null, { index, timestampMillis }: EntryContext): void {
     this.#changed ??= new Set();
-    // Keep new ids above the entry's index. Indexes jump ahead after a restore, so no id of the lost history is reused.
+    // Keep new ids above the entry's index, so that no id of a lost history is reused (see the top of this file).
     this.#lastId = Math.max(this.#lastId, index);
     this.ledger.index = index;
     if (name === null) return;
@@ -277,8 +285,8 @@ export class LogTable {
     const log = existing ?? this.#open(name);
     this.#store(log, records, timestampMillis);
     if (cursor !== null) this.#moveCursor(log, cursor);
-    // The client has checked that its records are JSON, but only a JSON stream requires that. For any other log,
-    // `details: [1]` tells the client that it can skip the check from now on.
+    // `records.isJson` says that the client has checked that its records are JSON. Only a JSON stream needs that check.
+    // For any other log, `details: [1]` tells the client that it can skip the check from now on.
     const wasCheckNeedless = isOutOfLine(records) && records.isJson && !this.streams.isJson(log.id);
     return wasCheckNeedless
       ? { status: STATUS.done, value: nextIndex, details: [1] }
@@ -296,7 +304,7 @@ export class LogTable {
     const refusal = this.#refusal(this.#logs.get(name), null);
     if (refusal !== null) return refusal;
     const log = this.#open(name);
-    // Entry indexes jump ahead after a restore, so this fence is above all that were given out in the lost history.
+    // Keep the fence at or above the entry's index, so that it exceeds all fences of a lost history.
     this.#lastFence = Math.max(this.#lastFence + 1, index);
     log.fence = this.#lastFence;
     return { status: STATUS.done, value: log.fence };
@@ -339,7 +347,7 @@ export class LogTable {
     return isNew && log.cursors.size === MAX_CURSORS ? { status: STATUS.tooManyCursors, value: MAX_CURSORS } : null;
   }
 
-  /** Returns the log of that name, and creates it if it is missing. Only a restore from a snapshot passes `id`. */
+  /** Returns the log of that name, and creates it if it is missing. Only `restore` passes `id`, from the snapshot. */
   #open(name: string, id?: number): Log {
     const found = this.#logs.get(name);
     if (found !== undefined) return found;

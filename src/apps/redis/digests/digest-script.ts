@@ -4,14 +4,18 @@
  * functions read values with ordinary commands, so a digest does not depend on internal encodings or on the Redis
  * version.
  *
- * A "probe" names a slice, as `[key, type, count, at]`. `count` is the maximum number of elements to read; with 0, only
- * the key's type and expiry are read. `at` says where the slice is, in a form that depends on the type, and is `false`
- * for the first slice. Values such as lists are read from their end to their beginning. Reading forwards might never
- * finish while clients keep appending.
+ * A "probe" names a slice, as `[key, type, count, at]`:
+ * - `count` is the maximum number of elements to read. With 0, only the key's type and expiry are read.
+ * - `at` says where the slice is, and is `false` for the first slice. Its form depends on the type: it is an index for
+ *   a list, but the names of the members to read for a large set.
  *
- * Every Redis server, even a replica, hides keys that have expired by its own clock, and clocks differ. So the scripts
- * agree on a time in the near future, `horizon`, and everything that expires before that time counts as absent. A
- * digest is valid only if it was computed before `horizon`.
+ * The slices of a value such as a list go from its end to its beginning. Reading forwards might never finish while
+ * clients keep appending.
+ *
+ * Every Redis server, even a replica, hides keys that have expired by its own clock, so two servers can disagree about
+ * a key that is about to expire. The leader therefore picks a time in the near future, `horizon`, and on all servers
+ * everything that expires before that time counts as absent. A digest is valid only if it was computed before
+ * `horizon`, because later a server may hide keys that should count.
  */
 export const DIGEST_SCRIPT = String.raw`#!lua flags=no-writes,allow-stale
 local call = redis.call

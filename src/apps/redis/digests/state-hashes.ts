@@ -16,7 +16,10 @@ import type { CommitBarrier } from '../commit-barrier.ts';
 import type { Control } from '../process/control.ts';
 import { DIGEST_SCRIPT } from './digest-script.ts';
 
-/** How long a check stays valid. Keys and fields that expire within this time are not compared. */
+/**
+ * How long a check stays valid. The end of this time is the check's "horizon". Keys and fields that expire before the
+ * horizon are not compared, because the servers might disagree on whether they still exist.
+ */
 const VALID_MILLIS = 10_000;
 
 /** The leader's script for one step. ARGV[1] is the position of the walk as JSON, or empty for the first step. */
@@ -171,8 +174,8 @@ const BYTES_PER_MILLI = 64;
  * Logs checks that cover all the leader's keys, slowly enough that clients do not notice. Resolves when the last check
  * is committed. Never settles if `barrier` is closed before that. Rejects if the server refuses or is gone.
  *
- * `unrepaired` returns the keys to leave out. These keys are expected to differ on learners until exactness/repair.ts
- * has replicated them again.
+ * `unrepaired` returns the keys to leave out. The effects of a few Redis commands do not reproduce the leader's data,
+ * so their keys are expected to differ on learners until exactness/repair.ts has replicated those keys again.
  */
 export function logStateHashes(
   control: Control,

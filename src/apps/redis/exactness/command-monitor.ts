@@ -10,7 +10,7 @@ import { dial, type Login } from '../process/login.ts';
 
 /**
  * Matches a `MONITOR` line such as `+1700000000.123456 [0 lua] "xclaim" "jobs"`, and captures the database and the
- * command name. Redis escapes line breaks and quotes in the words.
+ * command name. Redis escapes line breaks and quotes in the arguments, so each command takes exactly one line.
  */
 const REPORT = /^\+[\d.]+ \[(\d+) .*?\] "(\w*)/;
 /**
@@ -68,6 +68,7 @@ export class CommandMonitor {
   }
 
   async #start(): Promise<void> {
+    // The first reply answers the `AUTH` that `dial` has sent.
     let reply = await this.#reply();
     if (reply === '+OK') reply = await this.#reply(MONITOR);
     for (; reply.startsWith('-BUSY '); reply = await this.#reply(MONITOR)) await pause(BUSY_PAUSE_MILLIS);

@@ -32,7 +32,8 @@ const REQUEST = new RegExp(
 const RESTORES_LIBRARY = /\$7\r\nrestore\r\n\$(?!10\r)\d+\r/iy;
 /**
  * This many bytes at the end of a chunk are scanned again with the next chunk, because a request may span both chunks.
- * The overlap is skipped after a chunk that is shorter than this, ends with a newline, and cuts off no matched request.
+ * There is no such overlap after a short chunk that seems to be complete. A chunk is short if it is smaller than
+ * OVERLAP. It seems complete if it ends with a newline, and no request that the scan has matched is cut off.
  */
 const OVERLAP = 1024;
 /**
@@ -41,20 +42,28 @@ const OVERLAP = 1024;
  */
 const TRIES = 8;
 const MAX_GUESSES = 10_000;
-/** Placeholder connection numbers: for a guess about a renamed or copied stream, and for a guess from `MONITOR`. */
+/**
+ * Each guess is stored under the number of the client connection that caused it. These numbers stand in for it if the
+ * guess is about the new key of a renamed or copied stream, or if it comes from `MONITOR` (command-monitor.ts).
+ */
 const NO_CONNECTION = -1;
 const MONITORED = -2;
 /**
- * When a client has read COUNT pending entries again, the repair examines COUNT plus this many entries. Between the
- * read and the repair, the consumer may have claimed other entries whose ids sort before those that it read.
+ * XREADGROUP with an id instead of `>` delivers up to COUNT of the consumer's pending entries again. The repair
+ * examines this many entries more than COUNT. Between the read and the repair, the consumer may have claimed entries
+ * with lower ids, which push those that it read further back in the list.
  */
 const CLAIMED_MEANWHILE = 32;
 
 /**
- * A Lua script that makes the leader's server replicate one consumer, or the delivery counts of its pending entries.
- * ARGV is the database, key, group and consumer. To replicate delivery counts, two more arguments follow: the id after
- * which the client's read began, and the number of entries to examine. The guessed database may be wrong, so the script
- * searches all databases. It returns 1 if it found the consumer, or a repeated delivery, in the guessed database.
+ * The Lua script that repairs one guess on the leader's server. ARGV is the database, key, group and consumer.
+ * - With only these four arguments, it replicates the consumer. If the consumer has no pending entries, the script
+ *   deletes it without replicating that, and then creates it again with a command that is replicated.
+ * - With two more arguments, it replicates the delivery counts of the consumer's pending entries, by XCLAIM. The two
+ *   are the id after which the client's read began, and the number of entries to examine.
+ *
+ * The guessed database may be wrong, so the script searches all databases. It returns 1 if it found the consumer, or a
+ * repeated delivery, in the guessed database.
  */
 const REPLICATE_CONSUMER = `#!lua flags=allow-oom
 local guessed, key, group, consumer, from, count = unpack(ARGV)
@@ -90,9 +99,9 @@ return found[guessed]`;
 type Guess = readonly [database: string, key: string, group: string, consumer: string, ...delivery: string[]];
 
 export class ConsumerWatch {
-  /** The names of the replicated commands that must be passed to `see`. */
+  /** The commands that can move, replace or remove consumers. Pass them to `see` when Redis replicates them. */
   static readonly NAMES = ['xgroup', 'rename', 'renamenx', 'copy', 'move', 'restore', 'swapdb'];
-  /** The "open" guesses, which still need a repair. Each is keyed by the JSON of its connection number and itself. */
+  /** The "open" guesses, which still need a repair. The map's key is the JSON of `[connection number, guess]`. */
   readonly #open = new Map<string, { readonly guess: Guess; tries: number }>();
   /**
    * The "settled" guesses, whose consumers are known to be replicated, keyed like `#open`. A request that yields a
@@ -102,8 +111,8 @@ export class ConsumerWatch {
   /** The stream keys of the guesses in `#settled`. */
   readonly #keys = new Set<string>();
   /**
-   * The guesses of the last call of `repair`. `#follow` still needs them, because a client may have renamed or copied
-   * one of their streams just before the repair ran.
+   * The guesses of the last call of `repair`, which may no longer be open. If a client renamed or copied one of their
+   * streams just before the repair ran, `see` learns of that only afterwards. `#follow` then needs these guesses.
    */
   #asked: readonly Guess[] = [];
   #connections = 0;
@@ -137,8 +146,9 @@ export class ConsumerWatch {
       const text = rest + requests.toString('latin1');
       const seen = rest.length;
       rest = requests.length < OVERLAP && text.endsWith('\n') ? '' : text.slice(-OVERLAP);
-      // Limit the work per chunk. Real requests never declare more words in total than this limit. But a value may
-      // contain many fake request headers, and each of them would make the scan parse the same words again.
+      // Limit how many words are parsed per chunk. A value may contain many fake request headers, and each of them
+      // would make the scan parse the same words again. Real requests stay below the limit: each word takes more than
+      // 4 bytes, and only the last request can be cut off, with a word count below OVERLAP.
       let wordsLeft = OVERLAP + text.length / 4;
       let isHidden = false;
       for (let match = REQUEST.exec(text); match !== null; match = REQUEST.exec(text)) {
@@ -179,8 +189,8 @@ export class ConsumerWatch {
   }
 
   /**
-   * Reopens the settled guesses about a stream that was replaced or has lost a consumer. A later request may already
-   * have created the consumer again, and the scan has ignored that request because its guess was settled.
+   * Reopens the settled guesses about a stream that was replaced or has lost a consumer. This cannot wait for the next
+   * request: one may already have created the consumer again, and been ignored because its guess was still settled.
    */
   #reopen({ name, words }: Effect): void {
     if (name === 'xgroup' && !['create', 'delconsumer'].includes(keyword(words[0]))) return;
@@ -223,9 +233,11 @@ export class ConsumerWatch {
 }
 
 /**
- * Returns whether a match of REQUEST may hide a consuming command: a mention outside a request header, or a `FUNCTION
- * RESTORE`. `end` is the position after the match. The first `seen` characters of `text` are the overlap, which was
- * already checked with the previous chunk.
+ * Returns whether a match of REQUEST may lead to a consuming command that the scan cannot parse. That is so for a
+ * MENTION outside a request header, and for `FUNCTION RESTORE`.
+ * @param name The command name that the match has captured; undefined for a MENTION.
+ * @param end The position in `text` after the match.
+ * @param seen The length of the overlap at the start of `text`, which was already checked with the previous chunk.
  */
 function hides(name: string | undefined, text: string, end: number, seen: number): boolean {
   if (name === undefined) return end > seen;

@@ -20,8 +20,10 @@ type CommandInfo = readonly [name: string, arity: number, flags: readonly string
 const SUBCOMMANDS = 9;
 
 /**
- * Asks a server for its write commands, and returns the policy for that server. `allowed` lists commands that the
- * operator accepts although they may be replicated inexactly. Names that the server does not know are ignored.
+ * Asks a server for its write commands, and returns the policy for that server.
+ * @param capabilities - The server's product and version, in a text such as `redis=7.2 databases=16`.
+ * @param allowed - Commands that the operator accepts although they may be replicated inexactly. Names that the server
+ * does not know are ignored.
  */
 export async function policyOf(control: Control, capabilities: string, allowed: readonly string[]): Promise<Policy> {
   const writes = writesIn((await control.call('COMMAND')) as readonly CommandInfo[]);
@@ -29,7 +31,8 @@ export async function policyOf(control: Control, capabilities: string, allowed: 
 }
 
 export function policyFor(capabilities: string, writes: readonly string[], allowed: readonly string[]): Policy {
-  // Test for Valkey first, because it also reports a Redis version: the version from which it was forked.
+  // `valkey=0` matches any version of Valkey. Test for Valkey rather than Redis, because Valkey also reports a Redis
+  // version: the one from which it was forked.
   const product = covers(capabilities, 'valkey=0') ? 'valkey' : 'redis';
   const applies = ({ since }: { readonly since: Since }): boolean =>
     since[product] !== undefined && covers(capabilities, `${product}=${since[product]}`);

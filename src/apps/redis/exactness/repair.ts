@@ -6,8 +6,9 @@
  * stream consumers (consumer-watch.ts), and runs scripts that write them again in a form that replicates exactly.
  * Replies that could show the changes are held back until the effects of these scripts are committed.
  *
- * The other files of this folder: policy.ts applies the table to a server, rewriter.ts corrects effects on learners,
- * effect-scan.ts finds commands among effects, and command-monitor.ts reports what scripts call.
+ * The other files of this folder: policy.ts refuses the write commands that table.ts does not accept, rewriter.ts
+ * corrects effects before a worker replays them, effect-scan.ts finds commands among effects, and command-monitor.ts
+ * reports which commands a client's scripts call.
  */
 import { command } from '../../resp/encode.ts';
 import { Control, Refusal } from '../process/control.ts';
@@ -20,14 +21,17 @@ import type { Guard } from './table.ts';
 
 export class Repair {
   /**
-   * A connection that only this class uses. The repair scripts write, so they block while drainer.ts has paused writes.
-   * If they shared a connection with drainer.ts, the command that ends the pause would be stuck behind them.
+   * A connection to Redis that only this class uses. ../drainer.ts sometimes pauses all writes, which blocks the repair
+   * scripts. On a shared connection, the drainer's command to end the pause would be stuck behind a blocked script.
    */
   readonly #control: Control;
   readonly #keys: SuspectKeys;
   readonly #consumers: ConsumerWatch | null;
   readonly #scan: EffectScan;
-  /** Started when a script first mentions a command that can create a consumer, and kept until the end of the term. */
+  /**
+   * Reports the commands that clients' scripts call. It slows Redis down, so it starts only once it may be needed, as
+   * when a script mentions a command that can create a consumer. It then runs until the end of the term.
+   */
   #monitor: CommandMonitor | null = null;
   #isMonitoring = false;
   #isClosed = false;
@@ -43,9 +47,9 @@ export class Repair {
   }
 
   /**
-   * Handles scripts and functions that were loaded before this term, and that `watch` therefore has not seen. Flushes
-   * the cached scripts, and starts the monitor if a stored function mentions a command that can create a consumer.
-   * Must resolve before the first request is served.
+   * Must resolve before the first request is served. `watch` notices when a client sends a script that needs the
+   * monitor, but it has not seen the scripts and functions that were loaded before this term. So this method empties
+   * Redis's script cache, and starts the monitor if a stored function mentions a command that can create a consumer.
    */
   async start(): Promise<void> {
     // The server's configuration may have disabled these commands, so "unknown command" is not an error.
@@ -57,7 +61,10 @@ export class Repair {
     if (MENTION.test(String(libraries))) await this.#startMonitor();
   }
 
-  /** Keeps the connection open, because a server that has reached `maxclients` would not accept a new one. */
+  /**
+   * Sends a PING, so that Redis does not close the connection as idle. Reconnecting would fail if the server has
+   * reached `maxclients`.
+   */
   keepAlive(): void {
     this.#control.call('PING').catch(() => {}); // if the failure persists, `run` rejects later
   }

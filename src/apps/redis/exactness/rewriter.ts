@@ -31,8 +31,9 @@ const ADD_IF_MISSING = `if #redis.call('XRANGE', KEYS[1], ARGV[1], ARGV[1]) == 0
 end`;
 
 /**
- * Follows an idempotent `XADD` (option `IDMP` or `IDMPAUTO`) with ADD_IF_MISSING, because this server could wrongly
- * drop the entry as a duplicate. The original `XADD` is still fed, so that the server remembers the producer's id.
+ * Follows an idempotent `XADD` (option `IDMP` or `IDMPAUTO`) with ADD_IF_MISSING. This server uses its own clock to
+ * decide what is a duplicate, so it could drop an entry that the leader has added. The original `XADD` is still fed, so
+ * that the server remembers the producer's id.
  */
 const addOnce: Rewrite = ({ words }, fed) => {
   const { given, end } = streamOptions(words);
@@ -45,7 +46,7 @@ const addOnce: Rewrite = ({ words }, fed) => {
   return [...fed, command('EVAL', ADD_IF_MISSING, '1', key, id, ...plain)];
 };
 
-/** Adds a call of DROP_EMPTY_NODE after a command that trims a stream by `MINID`. */
+/** Trimming a stream by `MINID` can leave an empty chunk in it. This rule removes that chunk; see DROP_EMPTY_NODE. */
 const trimWholeNodes: Rewrite = ({ words }, fed) =>
   streamOptions(words).given.has('minid') ? [...fed, dropEmptyNode(words[0] as Buffer)] : fed;
 
@@ -87,8 +88,8 @@ export class Rewriter {
  * A script that removes an empty node from the start of a Redis stream. Redis stores a stream's entries in chunks that
  * it calls nodes. A trim by id can leave the first node empty, and Redis 8.8 cannot load a snapshot with such a node.
  *
- * The script trims the stream up to its first entry. Redis does not replicate a trim that removes no entry, so each
- * server must run the script itself.
+ * The script trims everything before the stream's first entry, which removes the empty node but no entry. Redis does
+ * not replicate a trim that removes no entry, so each server must run the script itself.
  */
 const DROP_EMPTY_NODE = `#!lua flags=allow-oom
 if ARGV[1] then redis.call('SELECT', ARGV[1]) end

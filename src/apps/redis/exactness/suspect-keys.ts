@@ -33,8 +33,8 @@ interface Suspect {
   /** The key's name, as a Latin-1 string. */
   readonly key: string;
   /**
-   * False if the key's contents are the same on all servers. The key is then suspect only because it is a Redis stream
-   * in which a trim may have left an empty node (see `dropEmptyNode`).
+   * False if the key's contents are the same on all servers. The key is then suspect for another reason: it is a Redis
+   * stream, and a trim may have left one of its internal nodes empty. `dropEmptyNode` in rewriter.ts repairs that.
    */
   readonly mayDiffer: boolean;
 }
@@ -42,6 +42,7 @@ interface Suspect {
 export class SuspectKeys {
   /** The names of the effects that must be passed to `see`. */
   static readonly NAMES = ['select', 'sort', 'xadd', 'xtrim', 'move', 'swapdb', ...CARRIERS];
+  /** The workarounds that are enabled (table.ts). They decide which commands make a key suspect. */
   readonly #guards: ReadonlySet<Guard>;
   #database = '0';
   #suspects = new Map<string, Suspect>();

@@ -1,7 +1,7 @@
 /**
  * Lists which Redis write commands are replicated exactly. A command is exact if replaying what it adds to the
- * replication stream, at any later time, gives the same data as on the leader. A write command that no row accepts is
- * refused (policy.ts).
+ * replication stream, at any later time, gives the same data as on the leader. The table has three lists of rows:
+ * `EXACT`, `GUARDED` and `REFUSED`. A write command that is in neither of the first two is refused (policy.ts).
  *
  * docs/reference/redis-commands.md shows this table, and test/e2e/engine/differential.test.ts tests it.
  */
@@ -16,7 +16,7 @@ export type Since = Readonly<Partial<Record<Product, string>>>;
 
 interface Row {
   readonly since: Since;
-  /** Names in lower case, with spaces between them. */
+  /** Names in lower case, with spaces between them. A subcommand is written as in `xgroup|create`. */
   readonly commands: string;
 }
 

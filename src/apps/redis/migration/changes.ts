@@ -2,9 +2,9 @@
  * Tracks which keys change on the source server during a live import (import-server.ts), by reading the source's
  * replication stream. The import then copies those keys again.
  *
- * The import does not replay the commands, because their results depend on the time. For example, a command may extend
- * a key's expiry just in time on the source. When that command is replayed, the key may already have expired in the
- * cluster.
+ * The import does not replay the commands, because their results depend on when they run. For example, a command may
+ * extend a key's lifetime on the source just before the key would expire. By the time that command is replayed in the
+ * cluster, the key may have expired there.
  */
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Connection } from './connection.ts';

@@ -53,8 +53,8 @@ export class Connection extends RespConnection<unknown> {
   }
 
   /**
-   * Returns the fields of these sections of `INFO`. Field names are converted to lower case, because the statistics of
-   * module commands may use upper case.
+   * Returns the fields of these sections of `INFO`. Field names are converted to lower case, because a name such as
+   * `cmdstat_vadd` may have upper-case letters if its command comes from a Redis module.
    */
   async info(...sections: readonly string[]): Promise<ReadonlyMap<string, string>> {
     const lines = String(await this.call('INFO', ...sections)).matchAll(/^([^:\s]+):(.*)\r$/gm);

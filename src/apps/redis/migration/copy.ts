@@ -21,8 +21,8 @@ export async function copyAll(source: Connection, target: Target, progress: Prog
   await source.call('SELECT', '0');
   if ((await source.call('EXISTS', MARKER)) === '1')
     throw new ScriptoriumError('BAD_OPTION', `${source.name} is itself an unfinished import: it has the key ${MARKER}`);
-  // Copy the functions first. Even if there are none, restoring their dump tests that the cluster can read the source's
-  // dump format.
+  // Copy the Redis functions (server-side scripts) first. Even if the source has none, restoring the empty dump shows
+  // early whether the cluster can read the source's dump format.
   await copyFunctions(source, target);
   const counts = await source.keyCounts();
   const total = totalOf(counts.values());

@@ -14,16 +14,18 @@ import { copyAll, type Progress, totalOf } from './copy.ts';
 import type { Endpoint } from './endpoint.ts';
 import { Target } from './target.ts';
 
-/** An RDB file ends with this byte and an 8-byte checksum. Both that ending and the header are EDGE_BYTES long. */
+/** An RDB file ends with this byte and an 8-byte checksum. */
 const END_OF_FILE = 0xff;
+/** The length of that ending, and also of the file's header, such as `REDIS0011`. */
 const EDGE_BYTES = 9;
 const OUTPUT_BYTES = 64 * 1024;
 
 export interface FileImport {
   readonly path: string;
   readonly cluster: Endpoint;
-  /** The program to run as the temporary server. `config` is the path of its configuration file. */
+  /** The program to run as the temporary server. */
   readonly server: string;
+  /** The path of the temporary server's configuration file. */
   readonly config: string | undefined;
   readonly progress: Progress;
   /** Cancels the import, which then rejects with the signal's reason. */

@@ -27,13 +27,14 @@ import { Target } from './target.ts';
  * the delay is copied only once.
  */
 const REST_MILLIS = 500;
-/** The cut-over fails after this many rounds that were no faster than the fastest round before them. */
+/** A round is futile if it is no faster than the fastest round so far. The cut-over fails after this many of them. */
 const MAX_FUTILE_ROUNDS = 20;
 /** The last round may take this share of the allowed write pause. The rest is reserved for fencing the source. */
 const DRAIN_SHARE = 0.8;
 /**
- * The settings that fence the source. They require a million replicas, so the source answers every write with
- * `NOREPLICAS`. Making the source read-only with `REPLICAOF` would trigger a Sentinel failover; these settings do not.
+ * The settings that fence the source. They make it accept a write only if it has a million replicas, so it answers
+ * every write with `NOREPLICAS`. The alternative, making it read-only with `REPLICAOF`, would trigger a failover if
+ * Redis Sentinel watches the source.
  */
 const FENCE = { 'min-replicas-to-write': '1000000', 'min-replicas-max-lag': '10' };
 
@@ -59,7 +60,10 @@ export interface CutOver {
   readonly undo: string;
 }
 
-/** Runs the import. If it rejects with an error whose outcome is not `unknown`, the source accepts writes as before. */
+/**
+ * Runs the import. If it rejects, the source accepts writes as before. The exception is an error with the outcome
+ * `unknown`, after which the source may be fenced.
+ */
 export async function importServer(options: ServerImport): Promise<CutOver> {
   const source = new Connection(options.source);
   const cluster = new Connection(options.cluster);
@@ -76,7 +80,7 @@ class Migration {
   readonly #options: ServerImport;
   readonly #link: ReplicaLink;
   #isFencing = false;
-  /** The source's count of `VADD` calls, as read at the start of the previous round. */
+  /** How often the source had run `VADD`, which writes to a vector set, at the start of the previous round. */
   #vectorWrites: string | undefined;
 
   constructor(source: Connection, options: ServerImport) {
@@ -216,8 +220,9 @@ const KEEP_ALIVE = command('REPLCONF', 'ACK', '0');
 const KEEP_ALIVE_MILLIS = 250;
 
 /**
- * Connects to the source as a replica, and receives its replication stream without the initial copy of the data. This
- * link always acknowledges offset 0, so that a client's `WAIT` on the source never counts it as a copy of a write.
+ * Connects to the source as a replica, and receives its replication stream without the initial copy of the data. The
+ * link always acknowledges offset 0. Otherwise a client's `WAIT` on the source would count this link as a replica that
+ * has stored the client's write.
  */
 class ReplicaLink {
   readonly #endpoint: Endpoint;

@@ -33,8 +33,10 @@ export class Target {
 
   /**
    * Marks the cluster as being imported, and runs `work` to fill it. Rejects with NOT_EMPTY if the cluster has keys or
-   * functions. If `work` fails, the cluster is emptied again, and the error message says whether that succeeded. After
-   * CONNECTION_LOST, however, the cluster is not emptied, because it may already be in use.
+   * functions.
+   *
+   * If `work` fails, the cluster is emptied again, and the error message says whether that succeeded. The exception is
+   * CONNECTION_LOST. The import reports that error only during or after the cut-over, when the cluster may be in use.
    */
   static async fill<T>(cluster: Connection, work: (target: Target) => Promise<T>): Promise<T> {
     const target = new Target(cluster, await commandTableOf(cluster));

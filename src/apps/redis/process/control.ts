@@ -80,6 +80,7 @@ export class Control {
     this.#socket = socket;
     let isLoggedIn = false;
     let failure = new Error('the Redis server closed the connection');
+    // `dial` has sent `AUTH`, so the first reply answers the login. Each later reply answers the oldest waiting call.
     const take = (reply: Reply): void => {
       if (!(reply instanceof Error)) {
         if (isLoggedIn) this.#calls.shift()?.resolve(reply);

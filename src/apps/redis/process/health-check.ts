@@ -15,7 +15,7 @@ const POLL_MILLIS = 1000;
 export interface HealthCheckOptions extends AdmissionCheckOptions {
   /** Returns how long the server may take to answer. The limit depends on whether the worker is feeding the server. */
   timeoutMillis(): number;
-  /** Called once a second, unless the previous call is still running. */
+  /** The host's own periodic work, such as keep-alives. Called once a second, unless the last call is still running. */
   beat(): Promise<void>;
   /** Called when the server has not answered in time. */
   silent(cause: Error): void;

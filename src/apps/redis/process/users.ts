@@ -10,8 +10,10 @@ import { WORKER_USER } from './login.ts';
 
 /**
  * The commands that no user may run. They would take the server out of the worker's control, or undo these denials.
- * `MONITOR` is listed because it would cause an endless loop. The worker queries the server's replication offset before
- * it passes any reply on to a client. `MONITOR` would report that query in a new reply, which would need a new query.
+ *
+ * `MONITOR` is listed because it would cause an endless loop. Before the worker passes a reply on to a client, it asks
+ * the server for its replication offset. `MONITOR` would report that query to its client. That report is a reply too,
+ * so the worker would ask for the offset again.
  */
 const FORBIDDEN = ['replicaof', 'slaveof', 'failover', 'shutdown', 'monitor', 'acl|setuser', 'acl|deluser', 'acl|load'];
 /**
@@ -26,8 +28,8 @@ type Rules = ReadonlyMap<string, readonly string[]>;
 export class Users {
   readonly #file: string | undefined;
   /**
-   * The last rules from the file that a server accepted. New servers get these, so that a later mistake in the file
-   * cannot keep them from starting.
+   * The rules from the last version of the file that a server accepted. New servers get these rules without a new read
+   * of the file, so that a mistake that was made in the file since then cannot keep them from starting.
    */
   #accepted: Rules | null = null;
   #inexact: readonly string[] = [];
@@ -37,8 +39,9 @@ export class Users {
   }
 
   /**
-   * Sets up the users of a new server, and denies them the commands in `inexact`, which are not replicated exactly. The
-   * first call reads the file, and rejects with BAD_OPTION if it is missing or malformed.
+   * Sets up the users of a new server. The first call reads the file, and rejects with BAD_OPTION if the file is
+   * missing or malformed.
+   * @param inexact Further commands to deny, because a replay of their effects may not give the primary's data.
    */
   async giveTo(control: Control, inexact: readonly string[]): Promise<void> {
     this.#inexact = inexact;

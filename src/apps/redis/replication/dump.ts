@@ -10,8 +10,8 @@ import type { Control } from '../process/control.ts';
 import { expectLine, openSyncLink } from './sync-link.ts';
 
 /**
- * The time limit for the server to fork. A server that takes longer is still writing an earlier copy. The new copy is
- * then abandoned, because the leader holds back client replies while it waits for the fork.
+ * How long to wait for the server to announce that it has begun the copy. A server that takes longer is still writing
+ * an earlier copy. The limit is short, because the leader holds back its clients' replies during this wait.
  */
 const BEGIN_MILLIS = 100;
 
@@ -27,7 +27,7 @@ export class Dump {
 
   /**
    * Requests a copy, and resolves when the server has forked. Rejects if the server does not fork promptly, or offers a
-   * copy from before `minOffset`.
+   * copy that is too old, which means that the copy's `offset` is below `minOffset`.
    */
   static async begin(control: Control, minOffset: number): Promise<Dump> {
     const socket = await openSyncLink(control.login, 'rdb-only', '1');
@@ -36,7 +36,9 @@ export class Dump {
     begun.catch(() => {}); // the error is thrown below, where `begun` is awaited
     let cancel = (): void => {};
     try {
-      await control.call('PING'); // forking a large server is slow, so start the timeout only after this reply
+      // Forking a large server is slow, and must not count towards BEGIN_MILLIS. A server answers nothing while it
+      // forks, so start the timeout only when it has answered this PING.
+      await control.call('PING');
       cancel = setStallAwareTimeout(systemClock, BEGIN_MILLIS, () => socket.destroy());
       const offset = Number((await begun)[1]);
       if (offset < minOffset) throw new Error('it is still writing an earlier copy');

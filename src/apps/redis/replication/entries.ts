@@ -1,8 +1,9 @@
 /**
  * The log entries of the Redis engine. An entry is one byte from KIND, followed by a payload. Most payloads are
- * effects, that is, commands from the replication stream of the leader's Redis server. Effects that must be applied
- * together may be too long for one entry. They are then split over several entries, and are applied only if the last of
- * those entries is committed and has the same term as the first.
+ * effects, that is, commands from the replication stream of the leader's Redis server.
+ *
+ * Effects that must be applied together may be too long for one entry, and are then split over several entries. They
+ * are applied only once the last of those entries is committed. If the term changes first, they are dropped.
  */
 import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
 
@@ -11,9 +12,9 @@ export const KIND = {
   capabilities: 1,
   /** Effects that continue in the next entry. */
   unfinished: 2,
-  /** Effects that end with a whole command, outside a transaction. */
+  /** Effects that can be applied now: the entry ends neither inside a command nor inside a transaction. */
   effects: 3,
-  /** A state hash from an earlier version. Such a hash was valid only for seconds, so these entries are skipped. */
+  /** A state hash that an earlier version of scriptorium logged. It was valid only for seconds, so it is skipped. */
   oldStateHash: 4,
 } as const;
 

@@ -122,8 +122,8 @@ export class Feed {
 }
 
 /**
- * The maximum number of connections to the temporary port of `connectReplica`. One more closes the oldest connection.
- * Only the Redis server should connect, but any local process could.
+ * The maximum number of connections to the temporary port that `connectReplica` opens for the Redis server. Any local
+ * process could connect there too. When a new connection exceeds the limit, the oldest one is closed.
  */
 const MAX_CALLERS = 16;
 const TIMEOUT_MILLIS = 10_000;

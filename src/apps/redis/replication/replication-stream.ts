@@ -32,7 +32,10 @@ export class ReplicationStream {
   #id: string;
   #received: number;
   #committed: number;
-  /** The offset of the server's last `GETACK`. Until the committed offset reaches it, every commit is acknowledged. */
+  /**
+   * The offset at which the server last requested an acknowledgement (`GETACK`). Until the committed offset reaches
+   * this one, each advance of the committed offset is acknowledged immediately.
+   */
   #asked = 0;
   #socket: Socket | null = null;
   #isClosed = false;
@@ -81,7 +84,8 @@ export class ReplicationStream {
       try {
         return await this.#connect();
       } catch (error) {
-        if (String(error).includes('FULLRESYNC')) return this.#handlers.failed(error); // the server has dropped effects
+        // FULLRESYNC means that the server no longer has the effects from our offset on, so a retry cannot help.
+        if (String(error).includes('FULLRESYNC')) return this.#handlers.failed(error);
         await pause(RETRY_MILLIS);
       }
     }

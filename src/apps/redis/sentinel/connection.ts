@@ -28,8 +28,8 @@ export class SentinelConnection {
   #version: Version = 2;
   #clientName: string | undefined;
   /**
-   * The leader's address that this client last learned on this connection. Null if the client last asked at a time when
-   * there was no leader. Undefined if it has neither asked nor been subscribed while a leader was known.
+   * The leader's address as this client last learned it on this connection, from a query or while it was subscribed.
+   * Null if it was last told that there is no leader. Undefined if it has learned nothing yet.
    */
   #believed: string | null | undefined;
 
@@ -77,7 +77,8 @@ export class SentinelConnection {
     this.#believed = last.address;
     if (before === undefined || before === last.address) return;
     this.#publish('+switch-master', `${name} ${spaced(before ?? last.address)} ${spaced(last.address)}`);
-    // A real Sentinel next announces the old leader as a replica. The node-redis client switches only on that event.
+    // A real Sentinel then announces the old leader as a replica, with `+slave`. The node-redis client changes to the
+    // new leader only when it gets that second event.
     if (before !== null) this.#announce('+slave', 'slave', before, before);
   }
 

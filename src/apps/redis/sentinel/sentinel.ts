@@ -11,7 +11,10 @@ import type { RedisHost } from '../host.ts';
 import { redisIn } from '../status.ts';
 import { type AskWorker, isAddress, OtherSentinels } from './other-sentinels.ts';
 
-/** How long a query waits for an election to end. It is below the usual client timeouts, which start at 500 ms. */
+/**
+ * How long a client's query for the leader waits for an election to end. The answer must arrive before the client times
+ * out, which usually happens after 500 ms or more.
+ */
 const WAIT_MILLIS = 250;
 const RETRY_MILLIS = 100;
 

@@ -112,10 +112,12 @@ function checkBrowser(head: RequestHead, rules: Rules): Refusal | null {
 }
 
 /**
- * Returns whether a request with an unknown `Host` comes from a reverse proxy. By default, nginx sends the name of its
- * `upstream` block as `Host`. A request counts as proxied if it uses HTTP/1.0, or if it has neither a dot in `Host` nor
- * keep-alive. A web page cannot send such a request: browsers use HTTP/1.1 with keep-alive, and Internet names have a
- * dot.
+ * Returns whether a request seems to come from a reverse proxy, and so is exempt from the `Host` check. A proxy would
+ * often fail that check: by default, nginx sends the name of its `upstream` block as `Host`.
+ *
+ * Only requests that a web page cannot send count as proxied. There are two kinds:
+ * - The request uses HTTP/1.0. Browsers use HTTP/1.1.
+ * - `Host` has no dot, and the request does not ask for keep-alive. Internet names have a dot, and browsers do ask.
  */
 const isFromProxy = ({ isHttp10, headers }: RequestHead, host: string): boolean =>
   isHttp10 || (/^[\w-]+$/.test(host) && !/keep-alive/i.test(headers.get('connection') ?? ''));

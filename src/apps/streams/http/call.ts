@@ -50,7 +50,7 @@ export class Call implements Exchange, RequestEvents {
   isAborted = false;
   onAbort: (() => void) | null = null;
   onDrain: (() => void) | null = null;
-  /** The response bytes written since the client last read all that was sent. 0 while the client keeps up. */
+  /** The bytes of the response that were written since the client last caught up. 0 while the client keeps up. */
   unsentBytes = 0;
   /** For how many ticks of the port's timer (`tickMillis`) this call has been waiting for its client. */
   slowTicks = 0;

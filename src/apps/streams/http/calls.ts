@@ -1,7 +1,7 @@
 /**
- * Tracks the open HTTP requests (call.ts) of one handler, whether they arrive at the worker's own port or through an
- * application's server. It limits the waiting readers, drops slow clients, collects statistics, and shuts down
- * gracefully.
+ * Tracks the open HTTP requests ("calls", see call.ts) of one handler, whether they arrive at the worker's own port or
+ * through an application's server. It limits how many readers may wait for new records, drops slow clients, collects
+ * statistics, and shuts down gracefully.
  */
 
 import type { AlarmKind, Alarms } from '../../../base/alarms/alarms.ts';
@@ -103,8 +103,10 @@ export class Calls implements CallHost {
   }
 
   /**
-   * Times out the calls that have waited `slowMillis` for their clients. While the unsent responses of all calls exceed
-   * `limits.unsentBytes`, a call with unsent bytes times out after a single tick. Must be called every `tickMillis`.
+   * Times out the calls that have waited `slowMillis` for their clients. Must be called every `tickMillis`.
+   *
+   * The timeout is shorter while the unsent responses of all calls together exceed `limits.unsentBytes`. To free that
+   * memory, a call with unsent bytes then times out after it has waited only `tickMillis`.
    */
   dropSlow(): void {
     const { slowMillis, tickMillis, unsentBytes } = this.limits;

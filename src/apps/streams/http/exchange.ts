@@ -1,6 +1,7 @@
 /**
- * The interface between the HTTP port and its handler. An `Exchange` is one request and its response, independent of
- * the HTTP library that serves the port.
+ * The interface between the HTTP port and its handler. The "port" is the server code that accepts connections and reads
+ * requests, and the handler answers the requests. An `Exchange` is one request and its response, independent of the
+ * HTTP library that the port uses.
  */
 import type { Caller } from './access.ts';
 
@@ -26,7 +27,8 @@ export interface Exchange {
   /** The request body. The buffer is not reused, so the handler may keep it. */
   readonly body: Buffer;
   /**
-   * The caller's rights, which the handler must check with `may` (access.ts). The port has only validated the token.
+   * The rights of the request's sender. The port has only validated the access token. The handler must check, with
+   * `may` (access.ts), that these rights allow the request.
    */
   readonly caller: Caller;
   /**

@@ -12,8 +12,8 @@ export const HTTP_LIMITS = {
   /** The most bytes in the bodies of all unanswered requests together, including partly received bodies. */
   bufferedBytes: 64 * MIB,
   /**
-   * The most response bytes that may wait to be sent, summed over all clients. Above this limit, clients that have
-   * stalled for `tickMillis` are disconnected.
+   * The most response bytes that may wait to be sent, summed over all clients. Above this limit, a client that does
+   * not read its response is disconnected after only `tickMillis`, instead of `slowMillis`.
    */
   unsentBytes: 64 * MIB,
   /** The most open connections. The port lowers this if the process has too few file descriptors. */

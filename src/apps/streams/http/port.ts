@@ -48,12 +48,16 @@ export const ENDING_HTTP_CERTIFICATE: AlarmKind = {
   remedy: 'put a new certificate into the directory of --http-certificate',
 };
 
-/** The alarm is raised when only this fraction of a certificate's lifetime is left. Issuers usually renew earlier. */
+/**
+ * `ENDING_HTTP_CERTIFICATE` is raised when only this fraction of a certificate's lifetime is left. Issuers usually
+ * renew a certificate earlier.
+ */
 const ENDING_SHARE = 1 / 10;
 
 export class HttpPort {
   readonly limits: HttpLimits;
   readonly #alarms: Alarms;
+  /** Aborted when the port closes, which clears the alarms that the port has raised. */
   readonly #ending: AbortController;
   readonly #host: string;
   readonly #protection: Protection;
@@ -248,8 +252,8 @@ function certificateOfWorker({ credentials }: Security): Followed<SecureContextO
 }
 
 /**
- * Checks the security options, and loads the tokens and the certificate, which reload when their files change. The
- * caller must close both. Rejects with BAD_OPTION or BAD_CERTIFICATE.
+ * Checks the security options, and loads the tokens and the certificate. Both are reloaded when their files change,
+ * until the caller closes them, which it must do. Rejects with BAD_OPTION or BAD_CERTIFICATE.
  */
 async function openProtection(options: ProtectionOptions): Promise<Protection> {
   check(options);

@@ -29,8 +29,9 @@ const STATUS_LINES = new Map(Object.entries(STATUS_CODES).map(([code, text]) => 
 
 class UwsResponder implements Responder {
   /**
-   * Whether `begin` must be given the body's length. Always true: for a body of unknown length, the only way to learn
-   * that a chunk was sent is to write an extra empty line (see `begin`), and only server-sent events tolerate that.
+   * Whether `begin` must be given the body's length. Always true for this library. If the length is unknown, the only
+   * way to find out whether the library has sent all queued data is to write an extra empty line into the body (see
+   * `begin`). That would corrupt any body except server-sent events, which are exempt from this flag.
    */
   readonly needsLength = true;
   events!: RequestEvents;

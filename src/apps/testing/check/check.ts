@@ -172,11 +172,13 @@ async function shortest(
     return counterexample === last;
   };
   const steps = await shrink(all.slice(0, first.position + 1), fails);
+  // Run the result once more with the module loaded as on a worker, so that errors point to the user's code.
   await fails(steps, true);
   const texts = steps.slice(0, last.position + 1).map(({ text }) => text);
   return new MachineCheckError(last.kind, last.detail, texts, seed);
 }
 
+/** Counts how the calls of each command and query have ended, to detect a check that has tested too little. */
 class Coverage {
   readonly calls: Record<string, Record<Ending, number>> = {};
   readonly #sources: Sources;

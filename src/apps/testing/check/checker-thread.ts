@@ -1,6 +1,6 @@
 /**
  * Runs a state machine in a worker thread, without a cluster. `checkMachine` uses this file, and so do the tools that
- * measure a state machine (tools/machine). Each user chooses the script that the thread runs.
+ * measure a state machine (tools/machine). The caller chooses the script that the thread runs.
  */
 import { once } from 'node:events';
 import type { Worker } from 'node:worker_threads';

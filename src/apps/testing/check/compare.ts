@@ -11,8 +11,8 @@ interface Treatment {
   /** The instance sees the clock and the randomness of another host. */
   readonly isElsewhere?: boolean;
   /**
-   * Which queries the instance gets. `for-all`: only those marked `isForAll`. `last`: a query only if it is the last
-   * step. By default, the instance gets every query.
+   * Which queries the instance gets. By default it gets all, but in a real cluster only one worker gets each query.
+   * With `for-all`, it gets only the queries marked `isForAll`. With `last`, it gets a query only as the last step.
    */
   readonly queries?: 'for-all' | 'last';
   /** The instance is restored from a snapshot after every step, without reloading its module. */
@@ -47,6 +47,7 @@ const SUSPECTS: readonly Suspect[] = [
 interface Trace {
   /** The observation of the initial state, and then of each step. Null for a query that the instance did not get. */
   readonly seen: readonly (Observation | null)[];
+  /** The fault that ended the run, if this instance revealed one by itself, such as a read of the host's clock. */
   readonly misuse: Counterexample | null;
 }
 

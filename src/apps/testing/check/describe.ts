@@ -7,7 +7,7 @@ import type { Description, InputSchemas } from './steps.ts';
 function jsonSchemaOf({ schema }: Handler): JsonSchema | 'none' | 'unknown' {
   if (schema === null) return 'none';
   try {
-    // Without `unrepresentable`, zod refuses to convert any schema that contains a date or a bigint.
+    // By default, zod refuses to convert a schema that contains a date or a bigint. `unrepresentable` turns that off.
     const options = { target: 'draft-2020-12', libraryOptions: { unrepresentable: 'any' } };
     const { jsonSchema } = schema['~standard'] as { jsonSchema?: { input(options: object): JsonSchema } };
     return jsonSchema === undefined ? 'unknown' : structuredClone({ ...jsonSchema.input(options) });

@@ -152,7 +152,7 @@ function numbersFor(schema: JsonSchema): number[] {
   const { minimum = exclusiveMinimum, maximum = exclusiveMaximum } = schema;
   const step = multipleOf ?? 1;
   const lowest = Math.ceil(minimum / step) * step;
-  // Huge bounds are ignored, because schema libraries give the range of safe integers as the bounds of any integer.
+  // Huge bounds are not candidates: schema libraries give the range of safe integers as the bounds of any integer.
   const nearBounds = [lowest, lowest + step, maximum, (minimum + maximum) / 2].filter(
     (value) => Math.abs(value) < 2 ** 51,
   );

@@ -6,7 +6,10 @@ import { Entry } from '../../../node/machine/entry.ts';
 
 /** The time of the first log entry of a check. */
 export const START_MILLIS = Date.UTC(2030, 0, 1);
-/** The sum of a year, a month, a day, an hour, a minute, a second and a millisecond: it changes every date field. */
+/**
+ * The unit by which the hosts' clocks differ: a year, a month, a day, an hour, a minute, a second and a millisecond, so
+ * that a shift by it changes every field of a date.
+ */
 const SKEW_MILLIS = ((397 * 24 + 1) * 3600 + 61) * 1000 + 1;
 
 let nowMillis = START_MILLIS;

@@ -42,8 +42,8 @@ const DAY_MILLIS = 86_400_000;
 const ADVANCES_MILLIS = [1, 1, 10, 1000, 1000, 60_000, 3_600_000, DAY_MILLIS, 400 * DAY_MILLIS];
 const WEIGHTS = { restart: 2, advance: 10, query: 25, command: 63 };
 /**
- * Maximum number of attempts in each of the two stages of `shrink`. Attempts are slow, because each loads the module
- * several times.
+ * Maximum number of attempts in each of the two stages of `shrink`. Attempts are slow, because each loads the state
+ * machine's module several times.
  */
 const MAX_SHRINKS = 400;
 
@@ -58,12 +58,14 @@ export function sourcesOf({ typed, canSnapshot }: Description, given: Partial<Re
 }
 
 /**
- * Returns an endless supply of inputs for each command, for load generators. `count` inputs are drawn for each command,
- * and are then used in a cycle. Throws BAD_OPTION.
+ * Returns an endless supply of inputs for each command, for load generators. A caller gets an input with
+ * `inputOf(round)`, where `round` is a counter. Throws BAD_OPTION.
  *
- * `given` is like the option `commands` of `checkMachine`, with two additions. A command's inputs may be a function
- * that returns the input for a round number. And the inputs of a byte-level state machine may be grouped under names.
- * In the result, the commands that `given` names come last, in the order of `given`.
+ * @param given The user's inputs, like the option `commands` of `checkMachine`, with two additions. A command's inputs
+ *   may be a function that returns the input for a round. And the inputs of a byte-level state machine may be grouped
+ *   under names, as if it had several commands.
+ * @param count How many inputs are drawn for each command. They are then used in a cycle.
+ * @returns One item for each command. The commands that `given` names come last, in the order of `given`.
  */
 export function commandInputs(typed: Description['typed'], given: object | undefined, count: number, seed: number) {
   const hasNames =

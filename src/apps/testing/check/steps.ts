@@ -5,12 +5,12 @@
 import type { Bundle } from '../../../node/machine/code.ts';
 import type { JsonSchema } from './from-schema.ts';
 
-/** One step of a test sequence. `text` describes the step in error messages, and `index` is its log index. */
+/** One step of a test sequence. `text` describes the step in error messages. `index`, if present, is its log index. */
 export type Step = { readonly text: string } & (
   | { readonly kind: 'command'; readonly name: string; readonly bytes: Uint8Array; readonly index: number }
   /**
-   * In a real cluster, only one worker gets a query. To imitate that, the instance that is compared with the reference
-   * may skip a query, unless `isForAll` is set.
+   * In a real cluster, only one worker gets a query. To imitate that, some instances skip queries. `isForAll` marks a
+   * query that an instance with the treatment `for-all` (compare.ts) still gets.
    */
   | { readonly kind: 'query'; readonly name: string; readonly bytes: Uint8Array; readonly isForAll: boolean }
   | { readonly kind: 'advance'; readonly millis: number; readonly index: number }

@@ -16,7 +16,10 @@ import { type Call, type CallOutcome, decodeOutcomes, encodeCalls, OUTCOME, TYPE
 import { utf8Length } from '../values/text.ts';
 import { describeMachine, resultOf } from './outcomes.ts';
 
-/** Larger batches would be no faster. This size lets the cluster replicate one batch while it applies another. */
+/**
+ * The most calls in one log entry. Larger batches are no faster. With this limit, a heavy load is split into several
+ * batches, so the cluster can replicate one batch while it applies another.
+ */
 const MAX_BATCH_CALLS = 256;
 /** The maximum encoding overhead of a call: the lengths of its name, key and input, and the kind of the command. */
 const FRAMING_BYTES = 7;
@@ -109,8 +112,8 @@ const deadlineOf = ({ deadlineMillis = DEFAULT_DEADLINE_MILLIS }: ProposeOptions
   systemClock.now() + deadlineMillis;
 
 /**
- * Returns the time left until `deadlineAt`, rounded up to whole milliseconds. Batches that are released together can
- * then have equal options.
+ * Returns the time left until `deadlineAt`, rounded up to whole milliseconds. Proposals are sent together only if their
+ * options are equal, and unrounded times would rarely give the same `deadlineMillis`.
  */
 const millisUntil = (deadlineAt: number): number => Math.max(0, Math.ceil(deadlineAt - systemClock.now()));
 

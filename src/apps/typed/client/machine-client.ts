@@ -56,9 +56,9 @@ export interface MachineType {
 }
 
 /**
- * The type of the state machine that a module exports, as its default export or as a named export. The declaration
- * files that `scriptorium build` writes use this type. For a byte-level state machine it is `MachineType`, which has no
- * handler names.
+ * The type of the state machine that a module exports, as its default export or as a named export. `scriptorium build`
+ * uses this type in the declaration files that it writes. If the module exports a byte-level state machine, the result
+ * is plain `MachineType`, which has no handler names.
  */
 export type ExportedMachine<Module> = Module extends { readonly default: infer Default extends MachineType }
   ? Default
@@ -70,10 +70,16 @@ export type ExportedMachine<Module> = Module extends { readonly default: infer D
 export interface MachineClient<Of extends MachineType> {
   /**
    * One method for each command. It resolves with the result once the command is durable and applied. Concurrent calls
-   * with equal options are batched into shared log entries. Rejects with a `Refusal`; INVALID_INPUT with `issues`;
-   * COMMAND_FAILED if the handler throws, which changes nothing; BAD_OPTION for an unknown name, an idempotency key
-   * that was used for another call, or a machine that is not typed; TOO_LARGE, MEMORY_FULL, ABORTED, NO_QUORUM, HALTED,
-   * STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
+   * with equal options are batched into shared log entries.
+   *
+   * Rejects with:
+   * - a `Refusal`;
+   * - INVALID_INPUT, with `issues`;
+   * - COMMAND_FAILED if the handler throws, which changes nothing;
+   * - BAD_OPTION for an unknown name, an idempotency key that was used for another call, or a machine that is not
+   *   typed;
+   * - TOO_LARGE, MEMORY_FULL, ABORTED, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND,
+   *   DEADLINE_EXCEEDED or CLOSED.
    */
   readonly commands: {
     readonly [Name in keyof Of['definition']['commands']]: (
@@ -100,8 +106,9 @@ export interface MachineClient<Of extends MachineType> {
     ) => AsyncGenerator<ResultOf<Of['definition']['queries'][Name]>, void>;
   };
   /**
-   * The named logs of the cluster. A log that `events` declares with a schema is also a property, with typed values.
-   * So with `events: { holds: Hold }`, `logs.holds.follow()` yields records whose `value` is a `Hold`.
+   * The named logs of the cluster. Each log that the machine's `events` declares with a schema is also a property of
+   * this object, with typed values. For example, with `events: { holds: Hold }`, `logs.holds.follow()` yields records
+   * whose `value` is a `Hold`.
    */
   readonly logs: NamedLogs & EventLogs<NonNullable<Of['definition']['events']>>;
   /** The timers that have thrown, with their errors. */

@@ -14,7 +14,8 @@ import { ANY_CHANGE, asKey, NO_HASH, WATCH_REPLY, WATCH_REQUEST, type WatchReply
 import { readFailure } from './outcomes.ts';
 
 /**
- * The most long polls that one client keeps open. This is a quarter of the limit on a connection's queries in flight.
+ * The most long polls that one client keeps open. A worker allows 4096 unanswered queries on one link, so this leaves
+ * three quarters of them for the client's other queries.
  */
 export const MAX_WAITING_READS = 1024;
 
@@ -112,8 +113,9 @@ export class Watches {
 }
 
 /**
- * Makes the one long poll that stands in for all watchers beyond `MAX_WAITING_READS`. It returns after any change of
- * the state. The worker cannot know which queries a change affects, so all those watchers then repeat their queries.
+ * Makes the shared long poll for the watchers that get no long poll of their own, because `MAX_WAITING_READS` are open.
+ * The worker cannot know which queries a change affects. So this poll returns after any change of the state, and all
+ * those watchers then repeat their queries.
  */
 function anyChange(): ChangeRequest {
   let knownHash = NO_HASH;

@@ -10,7 +10,7 @@
  *                              none), and its input as a value
  *   query:                     the same as `calls`, with exactly one call and an empty key
  *   state, probe:              a `StateRequest` (state.ts) or a `Probe` (probes.ts) in the value format
- *   checkDefinitionSummary:    the answer to `definitionSummary`, in the value format
+ *   checkDefinitionSummary:    a `DefinitionSummary` in the value format, as the query `definitionSummary` returns it
  *   approvedPlan:              an `ApprovedPlan` (rollback.ts) in the value format
  *   watch:                     see watch.ts
  *   retryTimers, dropTimers,
@@ -30,7 +30,10 @@ import { copyBytes, isAsciiAt, utf8At, utf8Length, writeUtf8 } from '../values/t
 /** Commands and queries whose kind is below this number are passed on to the machine's named logs. */
 export const FIRST_TYPED_KIND = 200;
 export const TYPED_COMMAND = { calls: 200, fire: 201, retryTimers: 210, dropTimers: 211, expire: 220 } as const;
-/** The kinds of queries. `fit` is sent to new code in a dry run, and throws if the code cannot take over the state. */
+/**
+ * The kinds of queries. `fit` is sent to new code in a dry run, and throws if that code cannot work with the state that
+ * the old code has left.
+ */
 export const TYPED_QUERY = {
   query: 200,
   describe: 202,
@@ -205,8 +208,8 @@ function valuesOf(reader: ByteReader, { buffer, byteOffset }: Uint8Array): () =>
 }
 
 /**
- * Returns true if `name` cannot name an event log, because `client.logs[name]` is reserved. It is either a method of
- * `client.logs`, or a property that `await` or `JSON.stringify` would call.
+ * Returns true if `name` cannot name an event log. Clients reach such a log as `client.logs[name]`, so the name must
+ * not be a method of `client.logs`, or a method that `await` or `JSON.stringify` would call.
  */
 export const isTakenLogName = (name: string): boolean =>
   name in Object.prototype || ['log', 'list', 'follow', 'releaseHold', 'then', 'toJSON'].includes(name);

@@ -210,14 +210,14 @@ export interface MachineDefinition<
   Olds = unknown,
   Schema extends SettingsSchema | null = null,
 > {
-  /** The identity of the machine, independent of its file name. Code with another name never takes over the state. */
+  /** The identity of the machine, independent of its file name. The cluster refuses code that has another name. */
   readonly name: string;
   /** The version of the state's shape, counted from 1; by default 1. The code may change without a new version. */
   readonly version?: number;
   /**
    * The schema of the values that the machine is started with, such as a price. Its input and output must be plain
-   * objects of JSON values, and it must not strip a field. Settings are stored in the log with the code, so changing
-   * them takes a deploy.
+   * objects of JSON values. Settings are refused if they have a field that the schema strips, such as a misspelt one.
+   * Settings are stored in the log with the code, so changing them takes a deploy.
    * For instance: `settings: z.object({ priceCents: z.number().int().default(500) })`.
    * @defaultValue none: the machine refuses all settings
    */
@@ -242,7 +242,7 @@ export interface MachineDefinition<
   readonly rollback?: RollbackBounds;
   /**
    * The named logs to which commands emit events. The logs exist as soon as the code is deployed. Clients cannot append
-   * to them, acquire them or delete them.
+   * to them, delete them, or become their only writer with `acquire`.
    * @defaultValue none: commands may emit any event to any log, unchecked. The machine owns each log whose first record
    * it has written.
    */
@@ -263,7 +263,7 @@ export interface CheckedDefinition<
   Events extends EventSchemas = EventSchemas,
   Schema extends SettingsSchema | null = SettingsSchema | null,
 > {
-  /** The identity of the machine. Code with another name never takes over the state. */
+  /** The identity of the machine. The cluster refuses code that has another name. */
   readonly name: string;
   /** The version of the state's shape. */
   readonly version: number;

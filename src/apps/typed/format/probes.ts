@@ -3,8 +3,10 @@
  * inside the state machine.
  *
  * A probe is a query that runs one handler on a copy of the state, and then undoes its changes. So the old and the new
- * code can be given the same calls, and a call that fails only with the new code reveals a bug. A probe has no
- * idempotency key. With a key, the original call's stored outcome would be returned, and the handler would not run.
+ * code can be given the same calls, and a call that fails only with the new code reveals a bug.
+ *
+ * A probe that repeats a recent call leaves out that call's idempotency key. With the key, the state machine would
+ * return the stored outcome of the original call, and the handler would not run.
  */
 import { crc32 } from 'node:zlib';
 import type { MachineRuntime } from '../../../node/machine/code.ts';
@@ -50,9 +52,11 @@ export function fewOfEach<Item>(items: readonly Item[], nameOf: (item: Item) => 
 const queryOf = (probe: Probe): Uint8Array => Buffer.concat([Uint8Array.of(TYPED_QUERY.probe), encodeValue(probe)]);
 
 /**
- * Returns the queries with which the dry run checks the new code. `read` queries the old code. The first query makes
- * the new code compare its definition with a summary of the old one (runtime/definition-summary.ts). The others are
- * probes, made from recent calls and pending timers. Probes that already fail with the old code are left out.
+ * Returns the queries with which the dry run checks the new code. The first query makes the new code compare its
+ * definition with a summary of the old one (runtime/definition-summary.ts). The others are probes, made from recent
+ * calls and pending timers. Probes that already fail with the old code are left out.
+ * @param recent The latest commands and queries. If null, only the first query is returned.
+ * @param read Runs a query with the old code.
  */
 export const probesFor: MachineRuntime['probesFor'] = async (recent, read) => {
   const ask = async (query: Uint8Array) => decodeOutcomes(await read(query), 1)[0] as CallOutcome;
@@ -77,6 +81,7 @@ export const probesFor: MachineRuntime['probesFor'] = async (recent, read) => {
   }
   // Queries are not in the log, so a worker that was restarted with the new code may have seen none. Their inputs are
   // therefore also guessed from recent commands, since queries tend to ask about the ids that commands have used.
+  // For each query, keep the first guess for which the handler returns something other than null or undefined.
   const { queries } = decodeValue((await ask(Uint8Array.of(TYPED_QUERY.describe))).value) as MachineDescription;
   const guesses = guessesFrom(commands);
   for (const name of queries)
@@ -91,7 +96,8 @@ export const probesFor: MachineRuntime['probesFor'] = async (recent, read) => {
 };
 
 /**
- * Reduces the answer to a probe or command to one failure message or checksum per call, for comparing old and new code.
+ * Summarizes the `answer` to a probe or a command, so that the old and the new code can be compared. Each call in
+ * `request` gives one item: the error message if its handler failed, and otherwise a checksum of its outcome.
  */
 export const outcomesOf: MachineRuntime['outcomesOf'] = (request, answer) => {
   const count = request[0] === TYPED_QUERY.probe ? 1 : callsIn(request, TYPED_COMMAND.calls).length;

@@ -6,7 +6,7 @@ import { encodeValue } from '../values/index.ts';
 import { TYPED_QUERY } from './calls.ts';
 
 /**
- * What a rollback does with commands and timers that have taken effect since the migration.
+ * What a rollback does with one call, that is, with a command or timer that has taken effect since the migration.
  * - `replayed`: the old code runs the call again, with the same result, events and timers.
  * - `differs`: the old code runs the call again, but its input, result, events or timers differ. The state gets the old
  *   code's changes. The results, events and timers of the first run stay as they were.
@@ -55,8 +55,8 @@ export interface KeptStateStats {
   /** The file and hash of the bundle that last ran on this state. Null if the machine does not run in a cluster. */
   readonly code: { readonly file: string; readonly hash: string } | null;
   /**
-   * When the state will be dropped, by the log's clock. Null right after the migration, until the leader's internal
-   * command `expire` starts the period for which the state is kept.
+   * When the state will be dropped, by the log's clock. Null right after the migration: the period for which the state
+   * is kept starts only when the leader's next `expire`, an internal command, is applied.
    */
   readonly untilMillis: number | null;
   /** The size of the kept state and its recorded calls. */
@@ -85,7 +85,10 @@ export interface RollbackAnswer<Input = Uint8Array> {
   readonly last: RollbackReport<Input> | null;
 }
 
-/** The input of the query `approvedPlan`: the losses that the operator accepted. A rollback must not lose more. */
+/**
+ * The input of the query `approvedPlan`: the report of a planned rollback, which the operator has accepted. The query
+ * fails if the rollback would now cause a kind of loss or difference that is not in `groups`. The counts may grow.
+ */
 export type ApprovedPlan = Omit<RollbackReport, 'calls'>;
 
 export const encodeApprovedPlan = ({ from, to, groups }: ApprovedPlan): Uint8Array =>

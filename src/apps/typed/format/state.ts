@@ -24,7 +24,7 @@ export interface StatePage {
    * entries. If it is a string or a byte array, it includes at most 65,536 characters or bytes.
    */
   readonly value: unknown;
-  /** The total of entries, characters or bytes in all pages. Null unless the value is a container, string or bytes. */
+  /** The number of entries, characters or bytes in the whole value. Null for other values, such as a number. */
   readonly size: number | null;
   /** The `from` of the next page; null if this is the last. */
   readonly next: number | null;

@@ -1,6 +1,6 @@
 /**
- * The binary format of watched queries, which are long polls. A request wraps an ordinary query, and names the hash of
- * the answer that the client already has. The worker replies when the answer has another hash, or when the wait ends.
+ * The binary format of watched queries, which are long polls. A request holds an ordinary query, and the hash of the
+ * answer that the client already has. The worker replies when the answer's hash differs from that, or the wait ends.
  * The state machine sees only the wrapped query.
  */
 import * as codec from '../../../wire/codec.ts';

@@ -3,8 +3,12 @@
  *
  * A command can reach a built-in object by accident: `state.accounts[name]` is the function `Object` if the name is
  * "constructor". Snapshots would not contain data written to that object, so the workers would diverge. With frozen
- * built-ins, the write throws. Some properties stay writable, because freezing them would slow V8 down or break common
- * libraries.
+ * built-ins, the write throws.
+ *
+ * A plain `Object.freeze` on everything would slow V8 down and break common libraries, so there are two exceptions:
+ * - Some properties stay writable (`openKeysOf`).
+ * - A read-only property of a prototype also forbids assigning that property on any object that inherits it, as in
+ *   `this.name = 'MyError'`. Properties that code overrides in this way become accessors (`allowOverriding`).
  */
 import { runInNewContext } from 'node:vm';
 import { POLYFILLED } from './temporal.ts';
@@ -76,16 +80,19 @@ function freeze(object: object): void {
   } else Object.seal(object);
 }
 
-/** Returns the properties of `object` that must stay writable, or null if `Object.freeze` can be used on it. */
+/**
+ * Returns null if `Object.freeze` can be used on `object`. Otherwise returns the properties that must stay writable,
+ * which may be none. `freeze` then seals the object, and makes its other properties read-only one by one.
+ */
 function openKeysOf(object: object): readonly Key[] | null {
-  // `Object.freeze` on any prototype of arrays or typed arrays makes storing an item ten times slower in V8. So these
-  // prototypes are sealed, and their properties are made read-only one by one.
+  // `Object.freeze` on anything in the prototype chain of arrays or typed arrays makes storing an item ten times slower
+  // in V8. That chain includes `Object.prototype`.
   if (object === Object.prototype) return [];
-  // These two stay writable, because redefining them turns off V8's fast `map`, `slice` and spread.
+  // Redefining `constructor` or `Symbol.iterator` would turn off V8's fast `map`, `slice` and spread.
   if (object === Array.prototype) return ['constructor', Symbol.iterator];
   if (object === TypedArray.prototype || object instanceof TypedArray) return ['constructor'];
-  // Generators and subclasses that were compiled to ES5 assign these two properties. `allowOverriding` cannot be used,
-  // because its accessors would turn off V8's fast iteration.
+  // Generators and subclasses that were compiled to ES5 assign `constructor` and `Symbol.iterator`. `allowOverriding`
+  // cannot be used, because its accessors would turn off V8's fast iteration.
   if ([ITERATOR, Function.prototype, ...EXTENDED].includes(object)) return ['constructor', Symbol.iterator];
   if (object === Intl) return [];
   if (object === Error) return ['stackTraceLimit', 'prepareStackTrace'];

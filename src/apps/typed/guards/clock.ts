@@ -3,9 +3,10 @@
  * What `Date.now()`, `new Date()` and `Math.random()` do depends on which code is running (see scope.ts):
  *
  * - A command gets the time and the seeded random numbers of its log entry.
- * - A query, a migration or the initial state has no log entry. Calls from the user's code throw. Libraries get made-up
- *   values, and the result must not depend on these values; see `withoutClockOrRandomness`.
- * - While the machine's module loads, calls from the user's code throw, and libraries get fixed values.
+ * - A query, a migration and the code that creates the initial state have no log entry. There, the three functions
+ *   throw if the user's code calls them. If a library calls them, they return made-up values, and
+ *   `withoutClockOrRandomness` checks that these values do not affect the result.
+ * - While the machine's module loads, the functions throw for the user's code, and return fixed values to libraries.
  * - Outside the machine, the functions work as usual.
  *
  * Sources that cannot be made repeatable, such as `crypto.randomUUID()` and `performance.now()`, throw in a machine.
@@ -44,17 +45,21 @@ const NO_ENTRY = 'only a command has the clock and randomness of the log, so pas
 const USE_NOW = 'use context.now in a command';
 
 /**
- * Two made-up times, in 1970 and 2200, so that the dates of most programs lie between them. They differ in every field
- * (year, month, hour and so on), and only one is in summer.
+ * The made-up times that libraries get. They are chosen so that a result that depends on the clock is likely to differ
+ * between them. They lie in 1970 and 2200, before and after the dates of most programs. They differ in every field
+ * (year, month, hour and so on), and only the second is in summer.
  */
 const DISTANT_TIMES = [0, Date.UTC(2200, 6, 20, 13, 31, 41, 501)];
-/** Only the first reads of the clock get a stack trace, because a trace costs more than, say, parsing a date. */
+/**
+ * A stack trace shows who has read the clock: the user's code or a library. Only this many reads are traced, because a
+ * trace costs more than the library's own work, such as parsing a date.
+ */
 const MAX_TRACED_READS = 8;
 
 /** The nth made-up random number is `(n * GOLDEN_RATIO) % 1`. These numbers are spread evenly between 0 and 1. */
 const GOLDEN_RATIO = 0.618_033_988_749_895;
 
-/** The clock and randomness that libraries get within `withoutClockOrRandomness`. */
+/** The clock and randomness that libraries get during a run of `work` in `withoutClockOrRandomness`. */
 interface MadeUpClock {
   /** The time that this run sees, in milliseconds since 1970; 'present' stands for the host's real clock. */
   millis: number | 'present';
@@ -81,12 +86,14 @@ export function resetLoadingEntry(): void {
 /**
  * Runs `work`, which has no log entry, and throws if its result depends on the clock or on randomness.
  *
- * Such calls cannot simply throw in libraries: date libraries read the clock even to parse a complete date, and some
- * libraries draw a random seed. So if a library makes such a call, `work` runs again with other times and random
- * numbers, and `isSame` compares the results. `what` names the work in error messages.
+ * Libraries cannot simply be forbidden to use the clock and randomness: date libraries read the clock even to parse a
+ * complete date, and some libraries draw a random seed. So if `work` has used either, it is run again with other times
+ * and random numbers, and the results are compared.
  *
- * `isLogged` means that the result becomes replicated state. All workers must then agree on whether this function
- * throws, so `work` sees only made-up times. Otherwise its first run sees the host's real time.
+ * @param what The name of the work in error messages, such as "a query".
+ * @param options.isSame Returns whether two results of `work` are equal.
+ * @param options.isLogged True if the result becomes replicated state. All workers must then agree on whether this
+ *   function throws, so every run sees a made-up time. If false, the first run sees the host's real time.
  */
 export function withoutClockOrRandomness<Result>(
   what: string,
@@ -125,8 +132,9 @@ function readMadeUp(what: string): MadeUpClock {
   if (madeUp.reads < MAX_TRACED_READS) {
     const trace = tracedError(what);
     madeUp.traces.push(trace);
-    // Exception: the user's code may call `new Date()` in a query, as date-fns needs `parse(text, format, new Date())`.
-    // This is safe, because the answer is returned only if it is the same at the real time and at both distant times.
+    // The user's code may make one kind of call: `new Date()` in a query. With the library date-fns, parsing requires
+    // it: `parse(text, format, new Date())`. This is safe, because the query is run again at both DISTANT_TIMES, and
+    // fails if its answer changes.
     const mayBeParsing = what === 'new Date()' && madeUp.millis === 'present';
     if (!mayBeParsing && callerIn(trace) === 'user') refuse(what, NO_ENTRY);
   }
@@ -135,8 +143,9 @@ function readMadeUp(what: string): MadeUpClock {
 }
 
 /**
- * Returns a made-up random number. The first number is 0 in one run and almost 1 in another, so a result that depends
- * on it will differ between the runs.
+ * Returns a made-up random number. The run at the second of the DISTANT_TIMES gets about `1 - x` where the other runs
+ * get `x`. For example, its first number is almost 1 instead of 0. A result that depends on the numbers is therefore
+ * likely to differ between the runs.
  */
 function madeUpRandom(): number {
   const clock = readMadeUp('Math.random()');

@@ -41,8 +41,8 @@ export function disguiseDrafts(): void {
       original.apply(draftOf(self) ? nativeCopy(self) : self, given),
     );
 
-  // Freezing a proxy freezes its target object. Drafts share their targets, so that would affect other drafts too.
-  // Instead, only mark the draft as frozen.
+  // Freezing a proxy freezes the proxy's target object. Many drafts share one empty object as their target, so that
+  // would affect other drafts too. Instead, only mark the draft as frozen.
   replace(Object, 'freeze', (_, [value], original) => {
     const draft = draftOf(value);
     if (draft === undefined) return original(value);

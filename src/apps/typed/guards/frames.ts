@@ -45,8 +45,9 @@ export function callerIn(error: Error): 'user' | 'library' | 'host' {
 const IMPORT = /^ {4}at (?:__require|__init|.*node:internal\/modules\/)/m;
 
 /**
- * Whether a call in the user's files led to `error`, directly or through libraries. If a module was being loaded, the
- * frames of its importers are ignored. So what a library does while it loads is not blamed on the file that imports it.
+ * Whether a call in the user's files led to `error`, directly or through libraries. If the error arose while a module
+ * was loading, the frames of the files that import that module are ignored. Otherwise the user would be blamed for what
+ * a library does while it loads.
  */
 export const isCausedByUser = (error: Error): boolean =>
   framesOf({ stack: String(error.stack).split(IMPORT, 1).join() }).some(({ isLibrary }) => !isLibrary);

@@ -55,7 +55,8 @@ export const refusalSince = (count: number): Error | null => (refusals > count ?
 export function refuse(what: string, remedy: string): never {
   const where = typeof scope === 'string' ? scope : 'a command';
   const error = tracedError(`${what} would differ between workers, and is not available in ${where}; ${remedy}`);
-  // In other scopes, the typed runtime catches the error and adds the file and line. It does not while a module loads.
+  // Add the caller's file and line. This is needed only while a module loads: in all other scopes, the typed runtime
+  // catches the error and adds them.
   if (scope === LOADING) error.message += ` (${placeOf(error)})`;
   refusals++;
   lastRefusal = error;
@@ -65,9 +66,10 @@ export function refuse(what: string, remedy: string): never {
 const isDirect = (trace: Error): boolean => callerIn(trace) === 'user';
 
 /**
- * Makes the methods `names` of `owner` throw inside a machine. There is one exception: while the machine's module
- * loads, libraries may call them, because many generate ids or read the time then. During the load, a call throws only
- * if `isByUser` attributes its stack trace to the user's code.
+ * Makes the methods `names` of `owner` throw inside a machine. There is one exception: libraries may call them while
+ * the machine's module loads, because many libraries generate ids or read the time when they are imported.
+ * @param isByUser - Decides from the stack trace whether a call during loading comes from the user's code. Only such a
+ *   call throws.
  */
 export function forbid(
   owner: object,

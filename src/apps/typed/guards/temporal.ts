@@ -36,9 +36,9 @@ export const POLYFILLED = new Map<object, string>([
 let originals: (readonly [owner: object, key: string, value: unknown])[] | undefined;
 
 /**
- * Resets the `POLYFILLED` properties to the values that they had at the first call. Without this reset, workers could
- * diverge after a deploy: the new code would see the old code's polyfill on a running worker, but not on a worker that
- * starts later.
+ * Restores the `POLYFILLED` properties to their original values, which the first call of this function saves. It is
+ * called before a new bundle loads. Otherwise workers could diverge after a deploy: the new code would see the old
+ * code's polyfill on a worker that was already running, but not on a worker that starts later.
  */
 export function removePolyfill(): void {
   originals ??= Array.from(POLYFILLED, ([owner, key]) => [owner, key, Reflect.get(owner, key)]);

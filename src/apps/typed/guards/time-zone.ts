@@ -26,9 +26,9 @@ const OFFSET = /:\d[^+-]{0,64}([+-]\d+(?::\d+)?)/;
 const { parse, UTC } = Date;
 
 /**
- * Like `Date.parse`, but treats a text without a time zone as UTC. The text passed to V8's parser always ends with a
- * zone, and V8 uses the last zone in a text. So the result is the same on all hosts, even if the patterns above misread
- * the text.
+ * Like `Date.parse`, but treats a text without a time zone as UTC. It finds the text's zone, or takes UTC, and makes
+ * sure that the text ends with that zone. V8 uses the last zone in a text, so it never falls back on the host's zone.
+ * Even if the patterns above find the wrong zone, the result is therefore the same on all hosts.
  */
 function parseInUtc(given: string): number {
   const [text = ''] = given.split('\0', 1); // V8 reads no further.

@@ -24,8 +24,8 @@ export interface Release {
 const BY_URL = "give the URL of its module, such as new URL('./machine.ts', import.meta.url)";
 
 /**
- * Bundles `machine`, and attaches `settings` to the bundle. Settings can also be attached to a built machine, because
- * that needs no bundler. The settings are checked against their schema later, when the code is loaded.
+ * Bundles `machine`, and attaches the machine settings `settings` to the bundle. A built machine is already bundled,
+ * but can be given settings too. The settings are checked against their schema later, when the code is loaded.
  * Rejects with BAD_OPTION, or with STATE_MACHINE_FAILED if a file of the module is missing or has an error.
  */
 export async function releaseOf(machine: unknown, settings?: unknown): Promise<Release> {
@@ -50,6 +50,7 @@ async function codeOf(machine: unknown): Promise<Release> {
 async function releaseOfDefinition(machine: object): Promise<Release> {
   const origin = originOf(machine) ?? refuse(`it was not made by defineMachine; ${BY_URL}`);
   const { path, stamp, calls } = origin;
+  // The stamp is the file's modification time and size when `defineMachine` ran, or empty if it was unreadable.
   if (stamp === '') throw wrongPlace(null, 'the state machine was not defined in a readable file');
   const module = pathToFileURL(path);
   const bundle = await bundleModule(module);

@@ -6,8 +6,8 @@
  * state and replays the runs (runtime/roll-back-state.ts). Kept states expire after `rollback.keepMillis`, through the
  * `expire` command, which service.ts proposes.
  *
- * All of this is replicated state, so it survives restarts and failovers. `KeptStates.snapshot` writes `HEAD` first,
- * and then, for each kept state, that state's snapshot pieces and its runs.
+ * All of this is replicated state, so it survives restarts and failovers. In a snapshot of the state machine, a header
+ * (`HEAD`) comes first. Each kept state follows, as its snapshot pieces and then its runs.
  */
 import { crc32 } from 'node:zlib';
 import type { Entry } from '../../../node/machine/entry.ts';
@@ -22,7 +22,7 @@ const { ascii, bytes, list, nullable, struct, u8, u32, u64 } = codec;
 
 /** Several states are kept, because a migration that hastily fixes a faulty migration may need a rollback too. */
 const MAX_STATES = 4;
-/** The runs of one kept state may use `maxCalls * BYTES_PER_RUN` bytes, but see `MIN_RUN_BYTES`. */
+/** The byte limit for the runs of one kept state is this value times the option `rollback.maxCalls`. */
 const BYTES_PER_RUN = 256;
 /** The byte limit for runs is never below this, so that a small `maxCalls` still leaves space for large inputs. */
 const MIN_RUN_BYTES = 16 * 1024 * 1024;
@@ -125,8 +125,8 @@ export class KeptStates {
   }
 
   /**
-   * The report of the last rollback if no `expire` command has been applied since, and otherwise null. A dry run reads
-   * this to see whether the code upgrade under test has caused a rollback.
+   * The report of a rollback that has only just happened, meaning that no `expire` command has been applied since.
+   * Otherwise null. A dry run reads this to see whether the code upgrade under test has caused a rollback.
    */
   get fresh(): RollbackAnswer['last'] {
     return this.#last?.sinceMillis === null ? this.last : null;
@@ -141,7 +141,7 @@ export class KeptStates {
     if (this.#states.push(state) > MAX_STATES) this.#states.shift();
   }
 
-  /** Returns a trace for the run that is about to start, or null if runs are not being recorded. */
+  /** Returns a `Trace` to record the run that is about to start, or null if runs are not being recorded. */
   trace(entry: Entry): Trace | null {
     return this.#isRecording ? new Trace(entry) : null;
   }
@@ -170,7 +170,10 @@ export class KeptStates {
     return { store: Store.restore(state.pieces), version: state.version, fields: state.fields };
   }
 
-  /** Removes the kept state of `version` and all newer ones, and returns it with their runs. Null if it is not kept. */
+  /**
+   * Removes the kept state of `version` and all newer kept states. Returns the state of `version`, with the runs of all
+   * the removed states. Returns null if no state of that version is kept.
+   */
   take(version: number): RollbackTarget | null {
     const position = this.#states.findIndex((state) => state.version === version);
     if (position < 0) return null;

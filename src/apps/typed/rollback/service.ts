@@ -1,8 +1,11 @@
 /**
- * The worker's service for kept states, which are a typed state machine's states from before its migrations
- * (kept-states.ts). The service shows them in the status, and raises an alarm if a rollback would lose calls. On the
- * leader, it also proposes an `expire` command when a kept state is due to be dropped, because a state machine has no
- * clock of its own.
+ * The worker's service for kept states. Before each migration, a typed state machine keeps a copy of its state, and it
+ * then records the later calls, so that a rollback can replay them on that copy (kept-states.ts). Calls beyond
+ * `rollback.maxCalls` are not recorded, and a rollback would lose them.
+ *
+ * The service shows the kept states in the worker's status, and raises an alarm if a rollback would lose calls. A state
+ * machine has no clock of its own, so on the leader the service also proposes an `expire` command when a kept state is
+ * due to be dropped.
  */
 import type { AlarmKind, Alarms } from '../../../base/alarms/alarms.ts';
 import { formatBytes, formatCounted } from '../../../base/format.ts';
@@ -36,7 +39,7 @@ const LOSSY_ROLLBACK: AlarmKind = {
   remedy: 'if the migration is wrong, roll it back now; if it is right, wait, or deploy a lower `rollback.keepMillis`',
 };
 
-/** Raises or clears the alarm `lossy-rollback`. All workers keep the same states, so only the leader raises it. */
+/** Raises or clears the alarm `lossy-rollback`. Only the leader raises it, as every worker would report the same. */
 export function updateRollbackAlarm(alarms: Alarms, kept: readonly KeptStateStats[], leads: boolean): void {
   const lossy = leads ? totalsOf(kept).findLast(({ unrecorded }) => unrecorded > 0) : undefined;
   const message = lossy === undefined ? null : `some calls since version ${lossy.version} were not recorded`;

@@ -19,14 +19,14 @@ export const TEXT = bytes(u32).convert(
   (text) => Buffer.from(text),
 );
 
-/** The encoding of one recorded run of a command or timer that has taken effect. */
+/** The encoding of a recorded run. Only runs that have taken effect are recorded. */
 export const RUN = struct({
   index: u64,
   timestampMillis: u64,
   /**
-   * The log entry's random seed at the start of the run, and after each call of `context.after` and `context.emit`.
-   * Those calls validate their arguments with schemas, which may draw random numbers and so advance the seed. A replay
-   * skips that validation, and takes the resulting seed from this list instead.
+   * The state of the random generator at the start of the run, and after each call of `context.after` and
+   * `context.emit`. Those calls validate their arguments with schemas, which may draw random numbers. A replay skips
+   * that validation, so it sets the generator from this list in order to draw the same numbers afterwards.
    */
   seeds: list(u32, u32),
   isTimer: flag,
@@ -51,8 +51,10 @@ export class Trace {
   }
 
   /**
-   * Runs the handler with a context that records the handler's calls. `input` must already have passed through the
-   * handler's schema. That way, a replay gets a different input checksum if the old code's schema strips a field.
+   * Runs the handler with a context that records the handler's calls.
+   *
+   * @param input The input after validation by the handler's schema, not the raw input. If the old code's schema strips
+   *   a field, the checksum of the input then differs in the replay, and the difference is noticed.
    */
   run(handler: Handler, state: unknown, input: unknown, context: CommandContext): unknown {
     this.#add('input', input);

@@ -31,8 +31,9 @@ const markOf = (version: number): string => `// typed runtime ${version}\n`;
 let loaded = RUNTIME_VERSION;
 
 /**
- * Returns the runtime version of the bundle that this thread loaded last. A thread always creates a bundle's state
- * machine before it loads the next bundle, so one variable is enough.
+ * Returns the runtime version of the bundle that this thread loaded last. A state machine reads this when it is
+ * created, to learn its own version. That works because a thread creates a bundle's state machine before it loads the
+ * next bundle.
  */
 export const loadedVersion = (): number => loaded;
 

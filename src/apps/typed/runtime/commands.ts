@@ -14,20 +14,21 @@ import type { Parts } from './parts.ts';
 import type { ConfiguredDefinition } from './settings.ts';
 
 /**
- * The message for a command that emits events while too many records of named logs wait to be flushed to a data blob
- * ("packed" is an older word for that). The text is a replicated result, so it must never change.
+ * The message for a command that emits events while too many records of named logs wait to be flushed to a data blob.
+ * ("Packed" is an older word for "flushed".) The text is a replicated result, so it must never change.
  */
 const FLUSH_LAGS = 'records of named logs wait to be packed; slow down and retry';
 
 const MAX_OUTCOME_BYTES = 1024 * 1024;
 /**
- * Once the outcomes of an entry exceed this size, its remaining calls are deferred instead of run. The size leaves room
- * below `MAX_RESULT_BYTES` for one more outcome of the largest size, all error messages, and the `DEFERRED` outcomes.
+ * Once the outcomes of an entry exceed this size, its remaining calls are deferred: they do not run, and the client
+ * sends them again. The whole result of an entry must fit into `MAX_RESULT_BYTES` (4 MiB). So this size leaves room for
+ * one more outcome of the largest size, all error messages, and the `DEFERRED` outcomes.
  */
 const ENOUGH_RESULT_BYTES = 2.5 * 1024 * 1024;
 /**
- * Limits the total size of the error messages of one entry. These do not count towards `ENOUGH_RESULT_BYTES`. Their
- * length may differ between workers, and all workers must defer the same calls.
+ * Limits the total size of the error messages of one entry. The length of a message may differ between workers. If
+ * messages counted towards `ENOUGH_RESULT_BYTES`, workers could defer different calls, so they have their own limit.
  */
 const MAX_MESSAGE_BYTES = 256 * 1024;
 /** Replaces the error messages beyond `MAX_MESSAGE_BYTES`. */
@@ -156,6 +157,7 @@ export class Commands {
   #run(handler: Handler, call: Call, entry: Entry, isTimer: boolean, isRehearsal = false): CallOutcome {
     const { store, timers, events, kept } = this.#parts;
     const { name } = call;
+    // While a state from before a migration is kept, runs are recorded, so that a rollback can replay them.
     const trace = kept.isEmpty ? null : kept.trace(entry);
     const input = validated(handler, name, decodeValue(call.input));
     let outcome: CallOutcome;
@@ -171,8 +173,8 @@ export class Commands {
         } catch (error) {
           throw isTimer && !isRehearsal ? error : new Ended(outcomeOfThrown(error, name, MAX_OUTCOME_BYTES));
         }
-        // Undo a command that emits events while too many records are unflushed. Timers do not fire in that state, so
-        // this check never fails a timer.
+        // Undo a command that emits events while too many records wait to be flushed. This check never fails a timer,
+        // because timers do not fire while that backlog lasts.
         if (events.mustWait) throw new Ended(overloaded(FLUSH_LAGS));
         // Discard a timer's result, so that it cannot exceed the size limit. A handler can return a large value by
         // accident: `state.free.add(seat)` returns the whole Set.
@@ -183,8 +185,8 @@ export class Commands {
     } catch (error) {
       timers.rollBack();
       events.discard();
-      // If the handler overflowed the stack, workers with different stack sizes may have drawn different amounts of
-      // random numbers. Reseed, so that later calls get the same numbers on all workers.
+      // If the handler overflowed the stack, it may have called `random` more often on a worker with a larger stack.
+      // Reseed, so that later calls get the same random numbers on all workers.
       entry.reseed();
       throw error;
     } finally {

@@ -1,7 +1,10 @@
 /**
  * Detects edits of a typed machine that need a new `version` and a migration, but are deployed under the old version.
- * Examples are adding a nested field to `state()`, and correcting a migration that has already run. Without this check,
- * such an edit would silently have no effect on the live state, and no earlier state would be kept for a rollback.
+ * Without this check, such an edit would silently have no effect on the live state, and no earlier state would be kept
+ * for a rollback. Two kinds of edit are detected:
+ * - A change in the structure of what `state()` returns, such as a new nested field.
+ * - A change in a migration that has already run. To find it, the old and the new code each run their migrations again
+ *   on the newest kept state (the state from before the last migration), and the results are compared.
  *
  * During the dry run of a deploy, the running code summarizes its definition, and the new code compares its own
  * definition with that summary.
@@ -16,8 +19,8 @@ import { type ConfiguredDefinition, configured } from './settings.ts';
 const MAX_SHAPE_FIELDS = 1000;
 const MAX_SHAPE_DEPTH = 16;
 /**
- * To detect an edited migration, the check runs the migrations again on the newest kept state. It skips a kept state
- * larger than this, to stay well within the dry run's time and memory limits.
+ * The check for an edited migration is skipped if the kept state is larger than this, to stay well within the dry run's
+ * time and memory limits.
  */
 const MAX_KEPT_BYTES = 8 * 1024 * 1024;
 const OBJECT = 'an object';
@@ -35,9 +38,12 @@ export interface DefinitionSummary {
   readonly settings: string | undefined;
   /** The shape of the value that `state()` returns. */
   readonly shape: Shape;
-  /** The digest of each top-level field, by path, after the migrations have run again on the newest kept state. */
+  /**
+   * The result of running the migrations again on the newest kept state. Maps the path of each top-level field, such as
+   * `state.accounts`, to a digest of the field's value.
+   */
   readonly migrated: Map<string, string>;
-  /** The digest of each top-level field of `state()`. Empty if `migrated` is empty. */
+  /** Like `migrated`, but for the value that `state()` returns. Empty if `migrated` is empty. */
   readonly defaults: Map<string, string>;
 }
 
@@ -66,7 +72,8 @@ function isDueToSettings(definition: ConfiguredDefinition, parts: Parts, old: De
   const { settings } = definition.context;
   if (encodeSettings(settings) === old.settings) return false;
   const oldSettings = decodeSettings(old.settings);
-  // A setting that the old settings lack may have been left unset, or may be new in this code. Try both possibilities.
+  // The new settings may have a key that the old settings lack. If the old code knew that setting, it was unset, so try
+  // without it. If the setting is new in this code, it may be required, so also try with its new value.
   return [oldSettings, Object.freeze({ ...settings, ...oldSettings })].some((one) => {
     try {
       compare(configured(definition, one), parts, old);
@@ -84,7 +91,8 @@ function compare(definition: ConfiguredDefinition, parts: Parts, old: Definition
   const { migrated, defaults } = digestsOf(definition, parts);
   for (const [path, digest] of migrated) {
     const before = old.migrated.get(path) ?? digest;
-    // A migration that begins with `...state()` copies defaults into its result. A changed default is allowed.
+    // A migration that begins with `...state()` copies defaults into its result. So if the field equals its default in
+    // both the old and the new code, only the default has changed, which is allowed.
     if (before === digest || (before === old.defaults.get(path) && digest === defaults.get(path))) continue;
     const advice = `first run \`scriptorium rollback ${parts.kept.kept.at(-1)?.version}\``;
     throw new Error(

@@ -58,13 +58,14 @@ export function installDeterminismGuards(): void {
   guardDeferring();
   guardListening();
   disguiseDrafts();
-  // Use the default export. Deno 2.8 has no named export of this function, so importing the client would fail there.
+  // Make named imports from Node's modules see the replaced functions. The call goes through the default export because
+  // Deno 2.8 does not export this function by name, and a named import would keep the client from loading there.
   Module.syncBuiltinESMExports();
 }
 
 /**
- * Forbids `fetch` and the functions of `node:timers` inside a machine, except while its module loads. `forbidLateWork`
- * in src/node/machine covers the other ways to schedule work for later.
+ * Forbids `fetch` and the functions of `node:timers` inside a machine, except while its module loads. The global timer
+ * functions and `queueMicrotask` are forbidden by `forbidLateWork` in src/node/machine.
  */
 function guardDeferring(): void {
   const remedy = 'use context.after in a command, or emit an event and do the work outside';

@@ -27,7 +27,10 @@ interface Pending {
 }
 
 export class Events {
-  /** A checksum of all events ever emitted. Named logs have no digest, so workers compare this to detect divergence. */
+  /**
+   * A checksum of all events ever emitted. The content of named logs is not hashed, so workers compare this checksum
+   * to detect that they have emitted different events.
+   */
   checksum = 0;
   readonly #table: LogTable;
   readonly #schemas: EventSchemas | null;
@@ -69,8 +72,9 @@ export class Events {
   }
 
   /**
-   * Whether the running command must be refused, because it emits events while too many records wait to be flushed. The
-   * leader's backpressure cannot prevent that case: it sees the size of a command, but not the size of its events.
+   * Whether the running command must be refused, because it has emitted events while memory is full of records that
+   * wait to be flushed. The leader's backpressure is not enough here: it sees only the size of commands, and a small
+   * command can emit many events.
    */
   get mustWait(): boolean {
     return this.#count > 0 && !this.#table.ledger.admitsCopies;

@@ -31,9 +31,14 @@ export class FieldInventory {
   }
 
   /**
-   * Describes what this state seems to have lost in a migration, or returns null. `before` is the inventory from before
-   * the migration, and `initial` is the inventory of the new code's `state()`. A field is suspicious if it is
-   * `undefined` everywhere in this state, unless the same was true before or `state()` also leaves it `undefined`.
+   * Describes what this state seems to have lost in a migration, or returns null. There are two signs of a loss:
+   *
+   * - This state has an `invalid` value, although neither `before` nor `initial` has one.
+   * - A field is `undefined` wherever it occurs, and either `initial` gives it a value, or some field has lost all its
+   *   values. A field is exempt if it was `undefined` everywhere in `before` too, or is `undefined` in `initial`.
+   *
+   * @param before The inventory of the state before the migration.
+   * @param initial The inventory of the state that the new code's `state()` returns.
    */
   findLoss(before: FieldInventory, initial: FieldInventory): string | null {
     const remedy = 'look for a misspelt field';

@@ -2,9 +2,10 @@
  * The idempotency keys that a typed state machine remembers, each with the outcome of its first call. A key is never
  * forgotten early: when the table is full, calls with new keys are refused.
  *
- * Keys are stored as records in a few large buffers, which cost the garbage collector nothing. The timestamp of a
- * record is its expiry time, not its creation time. So deploying code with a shorter `keepMillis` does not shorten the
- * life of existing keys. A record has:
+ * Each key is stored as one record in a `Tail`, the class that holds the newest records of a named log. It packs them
+ * into a few large buffers, which cost the garbage collector nothing. The timestamp that every such record has holds
+ * the key's expiry time, not its creation time. So deploying code with a shorter `keepMillis` does not shorten the life
+ * of existing keys. After its header, a record has:
  *
  *   the key:             `u16 length` and UTF-8
  *   the command's name:  `u8 length` and ASCII
@@ -23,8 +24,9 @@ import { decodeValue, encodeValue } from '../values/index.ts';
 import { copyBytes, utf8At, utf8Length, writeUtf8 } from '../values/text.ts';
 
 /**
- * A call's input is remembered in order to detect a key that is reused with different input. Inputs up to this size are
- * stored whole, which is far cheaper than hashing them. They are hashed only when a key recurs, which is rare.
+ * A call's input is remembered in order to detect a key that is reused with different input. An input up to this size
+ * is stored whole, because copying it is far cheaper than hashing it. It is hashed only in the rare case that its key
+ * is used again, for the comparison. Of a longer input, only the hash (its "fingerprint") is stored.
  */
 const MAX_KEPT_INPUT_BYTES = 160;
 const HASHED = 255;

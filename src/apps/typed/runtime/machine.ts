@@ -3,9 +3,10 @@
  *
  * A worker knows only the byte-level `StateMachine` interface. `TypedMachine` implements that interface on top of the
  * user's definition, and runs in the worker's state machine thread. It decodes each command or query (format/calls.ts),
- * runs the user's handlers under the determinism guards, and encodes their outcomes. Every typed machine also contains
- * named logs for its events. The first byte of a command or query is its kind. If the kind is below `FIRST_TYPED_KIND`,
- * the command or query is passed on to the named logs.
+ * runs the user's handlers, and encodes their outcomes.
+ *
+ * Every typed machine also contains named logs for its events. The first byte of a command or query is its kind. If the
+ * kind is below `FIRST_TYPED_KIND`, the command or query is passed on to the named logs.
  *
  * The other files of this folder:
  * - parts.ts holds all replicated state, and writes and restores snapshots.
@@ -123,8 +124,8 @@ export class TypedMachine implements BuiltInStateMachine {
   }
 
   /**
-   * A restore from an archive may put the cluster on hold: nothing expires and no timer fires until an operator
-   * releases the hold. Only the named logs store whether the cluster is held, so one release covers logs and timers.
+   * Called after a restore, which may put the cluster on hold: nothing expires and no timer fires until an operator
+   * releases the hold. Only the named logs need to be told, because the timers also obey their flag `isHeld`.
    */
   clusterRestored(mark: RestoreMark, entry: EntryContext): void {
     this.#parts.logs.clusterRestored(mark, entry);

@@ -31,7 +31,10 @@ interface Inherited {
 
 interface Adopted {
   readonly store: Store;
-  /** Why the deploy must be refused, or null. This is returned and not thrown, so that a dry run can show the state. */
+  /**
+   * The sign of a mistake for which the deploy must be refused, or null. It is returned and not thrown, so that a dry
+   * run can still show the converted state.
+   */
   readonly misfit: string | null;
 }
 
@@ -58,6 +61,7 @@ export function adopt(old: Inherited, definition: ConfiguredDefinition, declared
   store.transact((state) => {
     for (const field of missing) (state as Fields)[field] = defaults[field];
   });
+  // If one field has just got its default while an old field is no longer declared, the field was probably renamed.
   const dropped = old.fields.filter((field) => !Object.hasOwn(defaults, field) && has(old.store, field));
   if (misfit !== null || needed.length === 0 || dropped.length === 0) return { store, misfit };
   const remedy = isMigrated
@@ -81,9 +85,10 @@ function migrate(old: Inherited, { version, migrations, context }: ConfiguredDef
     if (declared === undefined) throw new Error(`the state has version ${from}, and migrations.${to} is missing`);
     const migration: Migration = (before) => declared(before, context as never);
     steps.push(migration);
-    // Each migration gets a fresh copy of the state from the store, so that it sees the same input as in a separate
-    // deploy. For example, an object that the previous migration put in two places becomes two objects. The first run
-    // of the first migration can use `state`, which is already a fresh copy.
+    // Each migration gets a fresh copy of the state from the store, so that its input is the same as if it were
+    // deployed alone. The copy can differ from the previous migration's result: an object that is in two places becomes
+    // two objects. `state` is already a fresh copy for the first migration, but only for one call, and `made` may call
+    // the migration again.
     const unused = to === from + 1 ? [state] : [];
     ({ state, store } = made(`the migration to version ${to}`, () =>
       migration((unused.pop() ?? store.copy()) as never),
@@ -109,7 +114,7 @@ export function migratedAgain(old: Inherited, definition: ConfiguredDefinition):
   }
 }
 
-/** Libraries probe any object for these properties, so reading one is no sign of a misspelt field. */
+/** Libraries look for these properties on any object, so reading one is no sign of a misspelt field. */
 const FEATURES = ['toJSON', 'length', 'then'];
 
 const emptyFieldsOf = (state: Fields): string[] =>
@@ -148,8 +153,9 @@ const containerOf = (value: unknown): string | undefined =>
   typeof value === 'object' && value !== null ? CONTAINERS[kindOf(value)] : undefined;
 
 /**
- * Describes a place where `value` has a different kind of container than the `initial` state, or returns null. Only
- * containers are compared, because a field that begins as null or as a string may legitimately change its type.
+ * Describes a place where `value` and the `initial` state have different kinds of container, such as an array and a
+ * Map. Returns null if there is none. Only containers are compared, because a field that begins as null or as a string
+ * may legitimately change its type.
  */
 function findOtherKind(value: unknown, initial: unknown, path: string): string | null {
   const found = containerOf(value);

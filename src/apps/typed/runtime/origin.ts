@@ -22,7 +22,10 @@ export interface Origin {
   readonly calls: ReadonlySet<string>;
 }
 
-/** The newest origin for each path. A test runner may run a module several times, which repeats the same calls. */
+/**
+ * The newest origin for each path. All machines that a file defines share this object until the file is edited. If a
+ * test runner runs the module again, the calls have the same positions as before, so `calls` does not grow.
+ */
 const origins = new Map<string, Origin & { readonly calls: Set<string> }>();
 
 /** Records on `machine` which module is defining it. `define` is `defineMachine`, which must be on the call stack. */
@@ -51,9 +54,12 @@ export function stampOf(path: string): string {
 }
 
 /**
- * Finds the stack frame of the module that defines the machine. From the innermost frame outwards, the stack has helper
- * functions, the top level of the module, and then its loader: Node.js, or a test runner in `node_modules`. So the
- * wanted frame is the outermost one that comes before the first frame of Node.js and is not in `node_modules`.
+ * Finds the stack frame of the module that defines the machine. From the innermost frame outwards, the stack has:
+ * 1. helper functions, if any;
+ * 2. the top level of the module, which is the wanted frame;
+ * 3. the module's loader, which is Node.js or a test runner in `node_modules`.
+ *
+ * So cut the stack off at the first frame of Node.js, and take the outermost frame that is not in `node_modules`.
  */
 function siteOfModule(stack: readonly NodeJS.CallSite[]): NodeJS.CallSite | undefined {
   const end = stack.findIndex((site) => site.isAsync() || site.getFileName()?.startsWith('node:'));

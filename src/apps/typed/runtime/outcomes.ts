@@ -47,7 +47,8 @@ export function checkInput({ schema }: Handler, name: string, input: unknown): u
 
 /**
  * Runs a schema on a value, and returns its output or its issues. Throws if the schema is async. Also throws if a check
- * in the schema has thrown or was refused by a determinism guard, even if the schema library caught that error.
+ * in the schema has thrown, or has done something that the guards of determinism.ts forbid, such as calling `fetch`.
+ * It does so even if the schema library caught that error.
  */
 export function verdictOf(schema: NonNullable<Handler['schema']>, name: string, value: unknown) {
   const refusals = refusalCount();
@@ -67,7 +68,10 @@ export function verdictOf(schema: NonNullable<Handler['schema']>, name: string, 
   throw new Error(`the schema of ${name} is async; a state machine cannot wait, so make such checks before the call`);
 }
 
-/** Encodes a handler's result as an outcome. Call this within the transaction, because `result` may contain drafts. */
+/**
+ * Encodes a handler's result as an outcome. Call this before the call's transaction ends, because `result` may contain
+ * drafts of the state, which cannot be read afterwards.
+ */
 export function returned(result: unknown, maxBytes: number): CallOutcome {
   if (isAbandoned(result))
     throw new Error(
@@ -77,7 +81,8 @@ export function returned(result: unknown, maxBytes: number): CallOutcome {
 }
 
 /**
- * Encodes a thrown value as an outcome. Call this within the transaction, because a refusal's data may contain drafts.
+ * Encodes a thrown value as an outcome. Call this before the call's transaction ends, because the data of a thrown
+ * `Refusal` may contain drafts.
  */
 export function outcomeOfThrown(thrown: unknown, name: string, maxBytes: number): CallOutcome {
   if (thrown instanceof Rejection) return thrown.outcome;

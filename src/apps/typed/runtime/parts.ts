@@ -1,12 +1,13 @@
 /**
- * Holds all replicated state of a typed state machine: the user's state (`store`), timers, idempotency keys, named
- * logs, and the states kept from before migrations. It computes their digest, and writes and restores their snapshot. A
- * code upgrade restores the old code's snapshot into the new code, so migrations and rollbacks also start here.
+ * Holds the parts of a typed state machine's replicated state: the user's state (`store`), timers, idempotency keys,
+ * named logs, and the states kept from before migrations. The class computes one digest for these parts, and writes and
+ * restores their snapshot. Migrations and rollbacks also start in `restore`, because a code upgrade works by restoring
+ * the old code's snapshot into the new code.
  *
  * A snapshot is a sequence of byte arrays, called pieces:
  * 1. `u32 MAGIC`, `u8` runtime version, the machine's name, `u32` version of the state, `u32` checksum of the events.
- * 2. The top-level fields of `state()`, as a JSON array.
- * 3. The pieces of the kept states, the keys, the timers, the named logs and the store, in this order.
+ * 2. A JSON array with the names of the top-level fields that the machine's `state()` declares.
+ * 3. The pieces of the kept states, the idempotency keys, the timers, the named logs and the store, in this order.
  */
 import { hash } from 'node:crypto';
 import type { CodeChange } from '../../../node/machine/contract.ts';
@@ -34,7 +35,10 @@ export class Parts {
   readonly keys: IdempotencyKeys;
   readonly kept: KeptStates;
   store: Store;
-  /** The reason why the restored state does not fit this code, or null. If set, a deploy is refused. Not replicated. */
+  /**
+   * Describes a likely mistake in how this code has converted the restored state, such as a field that was renamed
+   * without a migration. If it is not null, the deploy is refused. It is not part of the replicated state.
+   */
   misfit: string | null = null;
   /** The runtime version for which the machine was bundled (bundle.ts). It selects behaviour and formats. */
   readonly runtime = loadedVersion();
@@ -79,7 +83,8 @@ export class Parts {
 
   /**
    * Restores a snapshot. A state of a lower version than this code's is migrated, and a state of a higher version is
-   * rolled back. If this code cannot take over the state, throws an error that names the remedy.
+   * rolled back. If this code cannot use the snapshot's state, throws an error that names the remedy.
+   * @param change Given if this restore is part of a code upgrade, so that the previous code has made the snapshot.
    */
   restore(pieces: Iterable<Uint8Array>, change?: CodeChange): void {
     const iterator = pieces[Symbol.iterator]();

@@ -18,7 +18,7 @@ import type { ConfiguredDefinition } from './settings.ts';
 const MAX_TIMER_BYTES = 4096;
 const MAX_TIMERS = 256;
 
-/** Returns probes for the next few pending timers of each handler. */
+/** Returns probes that run pending timers. For each handler, it picks the few timers that fire next. */
 export function timerProbes({ timers }: Parts): CallOutcome {
   const small = timers.pending().filter(({ input }) => input.length <= MAX_TIMER_BYTES);
   const probes = fewOfEach(small, ({ command }) => command)
@@ -28,8 +28,8 @@ export function timerProbes({ timers }: Parts): CallOutcome {
 }
 
 /**
- * Runs a probe, and returns its outcome. NaN in the result or in the state counts as a failure, because arithmetic on a
- * missing field gives NaN and does not throw.
+ * Runs a probe, and returns its outcome. The probe fails if the handler returns NaN or stores NaN in the state. NaN is
+ * often the only sign that the code uses a missing field, because arithmetic on `undefined` does not throw.
  */
 export function answerProbe(definition: ConfiguredDefinition, parts: Parts, probe: Probe): CallOutcome {
   const { of, name, input } = probe;

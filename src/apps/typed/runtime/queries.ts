@@ -13,9 +13,13 @@ import { outcomeOf, outcomeOfThrown, returned, validated } from './outcomes.ts';
 import type { Parts } from './parts.ts';
 import type { ConfiguredDefinition } from './settings.ts';
 
-/** The maximum size of an answer. It leaves room for the status, the length and the header of a reply to `watch`. */
+/**
+ * The maximum size of a query's answer. The 1024 bytes are for what a reply adds to the answer: its status and length,
+ * and one more header if the query is watched.
+ */
 const MAX_ANSWER_BYTES = MAX_RESULT_BYTES - 1024;
 
+/** Tells `withoutClockOrRandomness` how to compare two answers, and that answers do not become replicated state. */
 const ANSWERS = {
   isSame: (one: CallOutcome, other: CallOutcome) =>
     one.status === other.status && Buffer.compare(one.value, other.value) === 0,
@@ -62,8 +66,10 @@ export function checkTimers(definition: ConfiguredDefinition, { timers }: Parts)
 }
 
 /**
- * Throws if the input does not match the handler's schema. The clock and randomness are available only while a log
- * entry is applied, and using them here throws. If the schema failed for that reason, the input is accepted unchecked.
+ * Throws if a timer's input does not match the handler's schema.
+ *
+ * A schema may use the clock or randomness. That works when the timer fires, because a log entry is then being applied.
+ * Here it throws, which `refusalCount` reveals. Such a failure says nothing about the input, so the input is accepted.
  */
 function checkInput(handler: Handler, name: string, input: Uint8Array): void {
   const refusals = refusalCount();

@@ -39,7 +39,10 @@ const COMPARED = ['input', 'result', 'events', 'timers'] as const;
  */
 type Verdict = Pick<RollbackGroup, 'fate' | 'why'>;
 
-/** Removes from `kept` the state that has this code's version, and returns it. Throws if there is no such state. */
+/**
+ * Removes from `kept` the state that has this code's version, and returns it. Throws if there is no such state. `from`
+ * is the version of the current state, for the error message.
+ */
 export function rollbackTargetOf({ version }: ConfiguredDefinition, from: number, kept: KeptStates): RollbackTarget {
   const past = kept.take(version);
   if (past !== null) return past;
@@ -48,7 +51,14 @@ export function rollbackTargetOf({ version }: ConfiguredDefinition, from: number
   );
 }
 
-/** Replays the recorded calls on `past.store`, checks the `pending` timers, and stores the report in `kept`. */
+/**
+ * Replays the recorded calls with the old code, and stores the report of the rollback.
+ * @param definition - The old code.
+ * @param from - The version of the state that is being abandoned.
+ * @param past - The state from before the migration, which the replay changes, and the calls recorded since.
+ * @param kept - Receives the report.
+ * @param pending - The timers that have not fired yet. Those that the old code cannot run are reported as `stranded`.
+ */
 export function rollBackState(
   definition: ConfiguredDefinition,
   from: number,
@@ -120,8 +130,9 @@ function replay(definition: ConfiguredDefinition, store: Store, run: Run): Verdi
   const entry = new Entry(run.index, 0, run.timestampMillis);
   entry.seed = run.seeds[0] ?? 0;
   const trace = new Trace(entry);
-  // `after` and `emit` have no effect in a replay. But in the original run, their schemas may have drawn random
-  // numbers. So `skip` sets the random seed to the value that was recorded after the original call.
+  // `after` and `emit` have no effect in a replay. But in the original run they validated their arguments with schemas,
+  // which may have drawn random numbers. The handler must draw the same numbers afterwards as it did then, so `skip`
+  // sets the random seed to the value that was recorded after the original call.
   const skip = (): void => {
     entry.seed = run.seeds[trace.seeds.length] ?? entry.seed;
   };

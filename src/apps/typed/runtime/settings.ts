@@ -22,7 +22,8 @@ export const configured = (definition: CheckedDefinition, settings: MachineSetti
 });
 
 /**
- * Returns the schema's frozen output for the `given` settings. Throws BAD_OPTION, naming each wrong or missing field.
+ * Runs the schema on the `given` settings, and returns the frozen result. Throws BAD_OPTION with a message that names
+ * each wrong or missing field.
  */
 export function checkSettings({ name, settings: schema }: CheckedDefinition, given: unknown): MachineSettings {
   const text = encodeSettings(given);

@@ -13,8 +13,9 @@ import { outcomeOf } from './outcomes.ts';
 import type { Parts } from './parts.ts';
 
 /**
- * The size of a page is estimated as a weight: 1 for each character or byte, plus this much for each value. Each level
- * of nesting adds weight too, so a deeply nested entry is truncated before it reaches the encoder's depth limit.
+ * The size of a page is estimated as a weight: 1 for each character or byte, plus VALUE_WEIGHT for each value.
+ * Containers count as values too, so the limit on an entry's weight also limits its depth. A deeply nested entry is
+ * therefore truncated before it reaches the encoder's depth limit.
  */
 const VALUE_WEIGHT = 20;
 /** One entry of a page is cut short at this weight. */

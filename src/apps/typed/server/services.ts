@@ -18,8 +18,8 @@ import { FIRE_TIMERS, FIRED } from '../timers/format.ts';
 import { type TimersReport, type TimersStatus, timersStatus, updateTimersAlarms } from '../timers/status.ts';
 
 /**
- * Timers fire until this share of the memory is used. Commands are already refused at `FULL_SHARE`, but timers continue
- * because they often free memory. They stop well before the memory runs out, because they can also consume memory.
+ * Timers stop firing when this share of the worker's memory is used. Commands are refused earlier, at `FULL_SHARE`.
+ * Timers may go on beyond that because they often free memory, but not much further, because they can also consume it.
  */
 const MAX_MEMORY_SHARE = FULL_SHARE + (1 - FULL_SHARE) / 3;
 /** One entry fires a limited number of timers. When more are overdue, this many entries are proposed together. */
@@ -28,8 +28,8 @@ const ENTRIES_FOR_BACKLOG = 16;
 const FIRE = Uint8Array.of(FIRE_TIMERS);
 
 /**
- * Queries that clients must not send. They run commands, migrations, or the schema checks of all timers. On the live
- * state only log entries may run that code, so these queries are reserved for the state's copies in a dry run.
+ * Queries that only a dry run may send, to its copy of the state. They run commands, migrations, or the schema checks
+ * of all timers. On the live state, only a log entry may run such code, so clients must not send these queries.
  */
 const DRY_RUN_QUERIES: ReadonlySet<unknown> = new Set(
   (['fit', 'probe', 'timerProbes', 'definitionSummary', 'checkDefinitionSummary'] as const).map(
@@ -118,7 +118,10 @@ const hashOf = (bytes: Uint8Array): string => asKey(createHash('sha256').update(
 class SharedQuery {
   /** How many open requests wait on this query. */
   requests = 0;
-  /** The newest evaluation. It reflects all commands that were applied before this field was read. */
+  /**
+   * The newest evaluation, which may still be running or queued. Its result reflects all commands that were applied
+   * before the caller read this field.
+   */
   latest: Promise<Evaluation>;
   readonly #read: () => Promise<Uint8Array>;
   readonly #wake: () => void;
@@ -160,8 +163,9 @@ class WatchedQueries {
   /** The queries that have an open request, by the hash of the query. */
   readonly #queries = new Map<string, SharedQuery>();
   /**
-   * The empty query (`ANY_CHANGE`) lets a client watch for any change of the state. Its answer is made of this random
-   * id and the counter `#changes`, which grows whenever commands are applied.
+   * A client can watch for any change of the state, with the empty query (`ANY_CHANGE`). The answer to that query is
+   * this random id plus the counter `#changes`, which grows whenever commands are applied. The id keeps the answers of
+   * two workers distinct when their counters happen to be equal.
    */
   readonly #id = randomHex(16);
   #changes = 0;

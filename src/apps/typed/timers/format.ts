@@ -6,8 +6,8 @@ import type { Timer } from './queue.ts';
 const { bytes, flag, nullable, repeated, struct, tagged, u32, u64 } = codec;
 
 /**
- * The kind of the command that the leader proposes when a timer is due. The command has no content. It fires all timers
- * that are due at its log entry's timestamp, so it does no harm if it is proposed too early or twice.
+ * The code for the kind of command that the leader proposes when a timer is due. The command has no content. It fires
+ * the timers that are due at its log entry's timestamp, so it does no harm if it is proposed too early or twice.
  */
 export const FIRE_TIMERS = 201;
 
@@ -42,7 +42,8 @@ const TEXT = bytes(u32).convert(
  * - `set`: how many timers were ever set.
  * - `failed`: how many attempts have ever failed.
  * - `count`: how many timers follow in the snapshot.
- * - `suspects`: how many of the next timers fire one per log entry, to find one that crashed the machine (table.ts).
+ * - `suspects`: normally 0. After an entry that fired timers has crashed the machine and was skipped, this many timers
+ *   fire one per log entry, to show which of them causes the crash (table.ts).
  */
 export const HEAD = tagged(
   VERSION,
@@ -62,7 +63,10 @@ export const TIMER: codec.Codec<Timer> = struct({
   failure: nullable(struct({ attempts: u32, isGivenUp: flag, error: TEXT })),
 });
 
-/** Requests the failed timers from a sequence number on. The answer is a `FAILED_PAGE`, without long inputs. */
+/**
+ * Requests the failed timers whose `sequence` is at least the given number. The answer is a `FAILED_PAGE`, in which
+ * long inputs are left out.
+ */
 export const FAILED_QUERY = tagged(TYPED_QUERY.failedTimers, u64);
 export const FAILED_PAGE = struct({
   lastFailure: nullable(TEXT),

@@ -70,8 +70,8 @@ export class TimerQueue {
   }
 
   /**
-   * Returns the timers in firing order, which is the same on every worker. The order within the heap is not, because
-   * it depends on the order of earlier insertions and removals.
+   * Returns the timers in firing order, which is the same on every worker. The order of the heap's array can differ
+   * between workers, because it depends on the history of insertions and removals.
    */
   sorted(): Timer[] {
     return this.#heap.toSorted((one, other) => (isBefore(one, other) ? -1 : 1));

@@ -55,7 +55,10 @@ const FAILED_TIMERS: AlarmKind = {
   remedy: 'list the timers with `timers failed`, fix the cause, and run `timers retry`, or `timers drop`',
 };
 
-/** Raises or clears both alarms. All workers have the same timers, so only the leader reports failed timers. */
+/**
+ * Raises or clears the alarms for late and for failed timers. Only the leader raises them: it fires the timers, and the
+ * other workers would just report the same failures again.
+ */
 export function updateTimersAlarms(alarms: Alarms, timers: TimersStatus | undefined, leads: boolean): void {
   const lateMillis = timers?.lateMillis ?? 0;
   const late = lateMillis < LATE_MILLIS ? null : `a timer is late by ${formatSpan(lateMillis)}`;

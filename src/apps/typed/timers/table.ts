@@ -24,7 +24,7 @@ export const MAX_FIRED_PER_ENTRY = 100;
 const MAX_DELAY_MILLIS = 100 * 366 * 24 * 3_600_000;
 const MAX_ID_LENGTH = 1024;
 const MAX_MESSAGE_LENGTH = 500;
-/** The pause between attempts doubles each time, so the last attempt comes 511 s after the first. */
+/** A timer is given up after this many attempts. The pauses between them double from 1 s, and add up to 511 s. */
 const MAX_ATTEMPTS = 10;
 const FIRST_PAUSE_MILLIS = 1000;
 /** The limits of one page of failed timers: their number, the size of one input, and the size of all inputs. */
@@ -41,16 +41,21 @@ export class TimerTable {
   #set = 0;
   /** How many attempts have ever failed. */
   #failed = 0;
-  /** How many timers must still fire one per entry, to find a timer that hung or crashed the machine. See `skipped`. */
+  /**
+   * Above 0 during the search for a timer that hung or crashed the state machine (see `skipped`). It counts the timers
+   * that are still under suspicion. As long as there are any, each entry fires only one timer.
+   */
   #suspects = 0;
   /** The handler and error of the last failure. `digest` omits it, because error texts vary by Node.js version. */
   #lastFailure: string | null = null;
   /** The sum of the hashes of all timers, for `digest`. */
   #sum = 0;
   /**
-   * The timers that the running command has set, or null for those that it has cancelled. The key is the timer's id, or
-   * its sequence number if it has no id. The queue itself is changed only later, by `commit`. A command can overflow
-   * the stack in any call, and an interrupted update would corrupt the queue's binary heap.
+   * The running command's changes: each timer that it has set, and null for each that it has cancelled. The key is the
+   * timer's id, or its sequence number if it has no id.
+   *
+   * Only `commit` applies them to the queue. Inside a command, the stack may be so deep that any call overflows it, and
+   * an update of the queue that was interrupted in this way would corrupt the queue's binary heap.
    */
   readonly #changes = new SmallMap<string | number, QueuedTimer | null>();
   #setByCommand = 0;
@@ -192,8 +197,9 @@ export class TimerTable {
 
   /**
    * Called for an entry that an operator has skipped, because it hung or crashed the state machine. If a due timer was
-   * the cause, that timer would fire again in every later entry. To identify it, the due timers now fire one per entry.
-   * If the operator has to skip one of those entries too, the timer that fired in it is given up.
+   * the cause, that timer would do the same in every later entry. So this finds the timer in two steps:
+   * 1. After the first skip, the due timers become suspects, and fire one per entry.
+   * 2. If the operator has to skip one of those entries too, the one timer that fired in it is given up.
    */
   skipped(nowMillis: number): void {
     if (this.#suspects === 0) {

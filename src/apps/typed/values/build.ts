@@ -7,7 +7,10 @@ import { isPrimitive, kindOf, MAX_DEPTH, tooDeep } from './kinds.ts';
 import { Container, Leaf, List, type Stored, Table } from './nodes.ts';
 import { checkedSize, unwrap, visitContainer } from './walk.ts';
 
-/** Builds a new node for `source`, which is a native object or a node. `convert` converts each of its children. */
+/**
+ * Builds a new node for `source`, which is either a plain JavaScript value, such as an array or a Date, or a container
+ * node. Each child of `source` is converted with the function `convert`.
+ */
 export function build(source: object, depth: number, convert: typeof copy): Stored {
   const kind = source instanceof Container ? source.kind : kindOf(source);
   if (kind === 'date' || kind === 'bytes') return new Leaf(source as Date | Uint8Array);

@@ -32,7 +32,11 @@ export class ValueReader {
   #objectsLeft: number;
   readonly #more: Iterator<Uint8Array> | undefined;
 
-  /** `more` yields the further pieces of a snapshot, after `bytes`. Each piece must begin with a tag. */
+  /**
+   * @param maxObjects The most containers, Dates and byte arrays that `value()` may create in total.
+   * @param more Yields the pieces of a snapshot that follow `bytes`. The reader moves on to the next piece only when it
+   *   expects a tag, the byte that begins a value and gives its type. So each piece must begin with a tag.
+   */
   constructor(bytes: Uint8Array, maxObjects: number, more?: Iterator<Uint8Array>) {
     this.#bytes = bytes;
     this.#objectsLeft = maxObjects;
@@ -65,8 +69,8 @@ export class ValueReader {
   }
 
   /**
-   * Reads one value directly into the nodes of a store. Decoding it into native objects first would need memory for a
-   * second copy of the state.
+   * Reads one value directly into the tree nodes of a value store (nodes.ts). Decoding it into plain JavaScript objects
+   * first would need memory for a second copy of the state.
    */
   stored(depth = 0): Stored {
     const kind = CONTAINERS.get(this.#tag());
@@ -246,7 +250,7 @@ export class ValueReader {
 
 keepShape(new ValueReader(new Uint8Array(0), 0));
 
-/** Decodes the result of `encodeValue` into new native objects. Throws `MalformedValue` for any other bytes. */
+/** Decodes the result of `encodeValue` into new JavaScript objects. Throws `MalformedValue` for any other bytes. */
 export function decodeValue(bytes: Uint8Array): unknown {
   if (bytes.length > MAX_VALUE_BYTES) throw malformed(`more than ${MAX_VALUE_BYTES} bytes`);
   const reader = new ValueReader(bytes, MAX_VALUE_OBJECTS);

@@ -1,15 +1,16 @@
 /**
- * The base class of drafts. A draft is the proxy that the user's code gets in place of an object, array, Map or Set of
- * the state. A write through the proxy changes the stored node (nodes.ts) immediately, and the draft remembers how to
- * undo the write.
+ * The base class of drafts. The state of a typed machine is stored as a tree of nodes (nodes.ts). A draft is the proxy
+ * that the user's code gets in place of an object, array, Map or Set of that state. A write through the proxy changes
+ * the node immediately, and the draft remembers how to undo the write.
  *
- * Drafts also keep the hash of their node up to date. That hash is a sum with one addend, or term, for each slot. A
- * slot is a property, an array item, or an entry of a Map or Set.
+ * Drafts also keep the hash of their node up to date. A node consists of slots: properties, array items, or entries of
+ * a Map or Set. Its hash is a sum with one addend for each slot, called the slot's *term*.
  *
  * A slot is *opened* when it is written. It is also opened when an object is read from it, because the user's code may
- * then change that object. Opening saves the slot's old value, and subtracts its term from the hash. When the command's
- * transaction commits, each open slot is *settled*: its final value is converted into stored nodes, and its new term is
- * added to the hash.
+ * then change that object. Opening saves the slot's old value, and subtracts its term from the hash.
+ *
+ * A *transaction* is the run of one command. It *commits* unless the command throws. At the commit, each open slot is
+ * *settled*: its final value is converted into stored nodes, and its new term is added to the hash.
  */
 
 import { inspect, types } from 'node:util';
@@ -22,7 +23,7 @@ import { checkValue, unwrap } from './walk.ts';
 export interface Scope {
   readonly writable: boolean;
   readonly ended: boolean;
-  /** Records that an entry is about to be added to or removed from a table, so that this can be undone. */
+  /** Records that a table (an object, Map or Set) is about to gain or lose `entry`, so that this can be undone. */
   willRelink(table: Table, entry: Entry): void;
   /**
    * Returns what the user's code gets for the content of a slot: a draft for a container, a copy for a Date or bytes.
@@ -33,8 +34,8 @@ export interface Scope {
 }
 
 /**
- * Prepares an empty object as the shared target of proxies. `console.log` bypasses the traps of a proxy and would print
- * that empty target, so the target gets an inspect hook that shows the draft's content.
+ * Prepares an empty object to be the target that many drafts' proxies share. `console.log` bypasses the traps of a
+ * proxy and would print that empty target, so the target gets an inspect hook that shows the draft's content.
  */
 export function emptyTarget<T extends object>(target: T): T {
   return Object.defineProperty(target, inspect.custom, {

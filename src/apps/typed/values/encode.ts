@@ -158,7 +158,8 @@ export function encodeValue(value: unknown, name = 'value'): Uint8Array {
   } catch (error) {
     throw UnstorableValue.under(name, error);
   }
-  // Only an empty encoder may be reused. So store it after `take`, which like any call can fail with a stack overflow.
+  // Only an empty encoder may be reused, and `take` empties it. Like any call, `take` can overflow the stack, so the
+  // encoder becomes `idleEncoder` only after `take` has returned.
   const bytes = encoder.take();
   if (bytes.length <= 65_536) idleEncoder = encoder;
   return bytes;

@@ -40,8 +40,8 @@ export const hasLoneSurrogate = (text: string) => LONE_SURROGATE.test(text);
 /** Thrown for a value that is not plain data or exceeds a limit. The message begins with the path of the value. */
 export class UnstorableValue extends TypeError {
   /**
-   * How many of these errors this thread has created. The outcome of a failed command has only the error's message, not
-   * its class. So `checkMachine` recognizes an UnstorableValue by an increase of this count.
+   * How many of these errors this thread has created. `checkMachine` compares the count before and after a command, to
+   * learn whether the command failed with this error. The command's outcome has only the message, not the class.
    */
   static count = 0;
   override readonly name = 'UnstorableValue';

@@ -2,9 +2,10 @@
  * The hash functions for the `Store` that holds a typed machine's state. Workers compare their states by the resulting
  * digest.
  *
- * The hash of a container is a sum of terms, one for each entry. So a change updates the hash in constant time: it
- * subtracts the old term (`sign` -1), and adds the new term (`sign` 1). A value is hashed to 64 bits, and a key to 32.
- * The 64 bits are two independent halves, which a processor can compute in parallel.
+ * The hash of a container is a sum with one addend for each entry. The addends are called terms here. So a change
+ * updates the hash in constant time: it subtracts the old term (`sign` -1), and adds the new term (`sign` 1). A value
+ * is hashed to 64 bits, and a key to 32. The 64 bits are two independent halves, which a processor can compute in
+ * parallel.
  *
  * The hash detects accidents, not attacks. Digests are stored and compared later, so any change to these functions is a
  * change of the stored format.
@@ -116,9 +117,10 @@ export function chained(before: number, bytes: Uint8Array): number {
 }
 
 /**
- * Each half of an array's hash is a polynomial: the sum of hash(item) * base ** index, modulo this prime. So moving all
- * items by one place, as `shift` does, is one multiplication. The prime is small enough for products to be exact in a
- * double, and both bases are primitive roots of it.
+ * Each half of an array's hash is a polynomial: the sum of hash(item) * base ** index, modulo this prime. The base is
+ * HIGH_BASE for one half, and LOW_BASE for the other. So moving all items by one place, as `shift` does, takes one
+ * multiplication per half. The prime is small enough for products to be exact in a double. Both bases are primitive
+ * roots of the prime, so their powers repeat only after PRIME - 1 indexes.
  */
 const PRIME = 2 ** 26 - 5;
 const HIGH_BASE = 31_415_926;

@@ -22,8 +22,8 @@ export const hasProperties = (kind: Kind): boolean => kind === 'object' || kind 
 /** The deepest nesting of containers. */
 export const MAX_DEPTH = 128;
 /**
- * The most entries in one container. The store indexes a container with a Map that may hold twice as many keys as the
- * container has entries, and V8 limits a Map to 2 ** 24 keys.
+ * The most entries in one container. V8 limits a Map to 2 ** 24 keys, and this is just under half of that. The value
+ * store indexes a container with a Map that keeps deleted keys for a while, so up to half of its keys may be stale.
  */
 export const MAX_ENTRIES = 8_000_000;
 
@@ -146,7 +146,7 @@ function refuseOtherProperties(value: object, kind: Kind): void {
 function otherKeyOf(value: object, kind: Kind): string | symbol | undefined {
   if (hasProperties(kind)) return Object.getOwnPropertySymbols(value)[0];
   const keys = Reflect.ownKeys(value);
-  // The indexes come first, and then an array's `length`.
+  // `ownKeys` lists the indexes first, and then an array's `length`. Any key after those is an extra property.
   if (kind === 'array') return keys[(value as unknown[]).length + 1];
   if (kind === 'bytes') return keys[(value as Uint8Array).length];
   return keys.find((key) => !isLock(key, Object.getOwnPropertyDescriptor(value, key)!));

@@ -16,9 +16,11 @@ const TARGET = emptyTarget([]);
 const indexOf = (key: string | symbol) => (typeof key === 'string' && isIndex(key) ? Number(key) : undefined);
 
 /**
- * The native array methods work on the proxy through its traps. Only `shift` is replaced, by a version that takes
- * constant time. A stored array must not have holes, but native methods make temporary ones. So holes are refused only
- * when the draft is settled.
+ * Native array methods such as `splice` run unchanged on the proxy, and this class implements the traps that they hit.
+ * Only `shift` is replaced, by a version that takes constant time.
+ *
+ * A stored array must not have holes, but the native methods make temporary holes. So holes are refused only when the
+ * draft is settled.
  */
 export class ListDraft extends Draft<List> {
   static readonly #shiftMethod = Object.freeze(function shift(this: { [DRAFT]?: ListDraft }): unknown {

@@ -8,9 +8,11 @@ import { copyOf } from './nodes.ts';
 type Fields = Record<string | symbol, unknown>;
 
 /**
- * Returns a deep copy of `value`, with ordinary objects in place of drafts. Accepts any value, even one that a state
- * may not hold. Cycles are preserved. Functions and instances of classes are shared with the original. `copies` maps
- * the objects that were already visited to their copies.
+ * Returns a deep copy of `value`, with ordinary objects in place of drafts. Accepts any value, even one that a typed
+ * machine's state may not hold. Cycles are preserved. Functions, and instances of classes that `shallowCopy` does not
+ * list, are shared with the original.
+ *
+ * @param copies For the recursion: maps each object that was already visited to its copy.
  */
 export function nativeCopy<Value>(value: Value, copies?: Map<unknown, unknown>): Value {
   if (typeof value !== 'object' || value === null) return value;

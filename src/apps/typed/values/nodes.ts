@@ -2,11 +2,12 @@
  * The nodes of the tree in which a `Store` keeps the state of a typed machine. A `List` is an array, a `Table` is an
  * object, Map or Set, and a `Leaf` is a Date or byte array. A slot is a place in a list or table that holds one value.
  *
- * The user's code never holds a node, only a draft of it (draft.ts). Each node carries the hash of its content in
- * `high` and `low`. The hash is a sum with one addend, or term, for each entry (hash.ts), so it can be updated in
- * constant time when an entry changes.
+ * The user's code never holds a node, only a draft of it (draft.ts). Each node carries the 64-bit hash of its content
+ * in the fields `high` and `low`. A container's hash is a sum with one "term" for each entry (hash.ts). When an entry
+ * changes, its old term is subtracted and its new term is added, which takes constant time.
  *
- * A transaction is the run of one command. Its changes are committed, or rolled back if the command throws.
+ * A transaction is the run of one command. In this file, "commit" means that the transaction's changes are kept, and
+ * "rollback" means that they are undone because the command has thrown.
  */
 
 import { TAG } from './format.ts';
@@ -14,7 +15,8 @@ import { addBytes, addItem, addOrder, addValue, type Hashed, hashOfKey } from '.
 import { type ContainerKind, hasProperties, isIndex, type Primitive } from './kinds.ts';
 
 /**
- * What a slot holds between transactions. During a transaction, it may also hold an object that the command assigned.
+ * What a slot holds between transactions. During a transaction, a slot may also hold a plain object that the command
+ * has assigned. The commit converts that object into nodes.
  */
 export type Stored = Primitive | Leaf | List | Table;
 
@@ -57,9 +59,9 @@ export abstract class Container implements Hashed {
   low = 0;
   readonly kind: ContainerKind;
   /**
-   * The position of this node's draft in the list of drafts of the last transaction that used the node. This is a
-   * number and not a reference for speed: a reference from a long-lived node to a short-lived draft would cost V8's
-   * garbage collector more time than the rest of the command takes.
+   * Each transaction has a list of its drafts. This is the position of the node's draft in that list, for the last
+   * transaction that used the node. A direct reference would be slower: a reference from a long-lived node to a
+   * short-lived draft costs V8's garbage collector more time than the rest of the command takes.
    */
   draftIndex = 0;
 
@@ -179,9 +181,9 @@ export class Table extends Container {
   /**
    * Inserts an entry between its `previous` and `next`.
    *
-   * A command that recurses deeply can overflow the stack inside this method, and must still be rolled back cleanly. So
-   * the deepest calls come first, before the list is changed. The rollback always restores the hash, and reads `linked`
-   * to see whether it must restore the list too.
+   * If a command recurses deeply, the stack can overflow inside this method, and the command must still be rolled back
+   * cleanly. So `#hashOrder`, which needs the most stack, is called before the list is changed, and an overflow cannot
+   * leave the entry half linked. The rollback always restores the hash. It restores the list if `linked` has changed.
    */
   link(entry: Entry): void {
     this.#hashOrder(entry, 1);

@@ -40,8 +40,8 @@ class Rehearsal extends Transaction {
 
 /**
  * Plain data with transactions, a digest and snapshots. Between transactions, no object occurs twice in the state or is
- * shared with outside code. A snapshot could not preserve such sharing. Without it, a store that was restored from a
- * snapshot behaves exactly like the original.
+ * shared with outside code. A snapshot could not preserve such sharing, so a store that was restored from a snapshot
+ * would behave differently from the original.
  */
 export class Store<State = unknown> {
   #root: Stored;
@@ -64,8 +64,8 @@ export class Store<State = unknown> {
 
   /**
    * Runs `change` on the state, and commits its changes. The state stays unchanged if `change` throws, or if it puts a
-   * value into the state that cannot be stored. Drafts are invalid afterwards, so `change` must not return a draft. It
-   * must encode any part of the state that it wants to return.
+   * value into the state that cannot be stored. Drafts become invalid when `change` ends. So to return a part of the
+   * state, `change` must encode that part, and not return its draft.
    */
   transact<Result>(change: (state: State) => Result): Result {
     return this.#change(new Transaction(true), change, true);

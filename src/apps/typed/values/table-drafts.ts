@@ -1,8 +1,10 @@
 /**
  * The drafts of objects, Maps and Sets: the proxies through which a handler reads and changes such containers in the
- * state. An "entry" here is one property of an object, or one element of a Map or Set. A draft "opens" an entry before
- * the entry may change, which saves the old value. At the commit, it "settles" each open entry, which stores and hashes
- * the final value. See draft.ts.
+ * state. An "entry" here is one property of an object, or one element of a Map or Set.
+ *
+ * Each container has a hash, which is a sum over its entries. Before an entry can change, the draft "opens" it: it
+ * saves the old value for an undo, and subtracts the entry from the hash. When the command succeeds, the draft
+ * "settles" each open entry: it stores the final value, and adds the entry to the hash again. See draft.ts.
  */
 
 import { Draft, dataProperty, emptyTarget, type Scope, setOnHeir } from './draft.ts';
@@ -100,8 +102,8 @@ abstract class TableDraft extends Draft<Table> {
 }
 
 /**
- * Whether a key that is missing from the object is inherited from `Object.prototype`. `__proto__` is never inherited.
- * Otherwise `state.users[name].age = 3` would modify `Object.prototype` when `name` is `'__proto__'`.
+ * Whether a key that is missing from the object is inherited from `Object.prototype`. `__proto__` is treated as not
+ * inherited. Otherwise `state.users[name].age = 3` would modify `Object.prototype` when `name` is `'__proto__'`.
  */
 const isInherited = ({ kind }: Table, key: string | symbol) =>
   kind === 'object' && key !== '__proto__' && key in Object.prototype;
@@ -141,8 +143,9 @@ export class ObjectDraft extends TableDraft {
 }
 
 /**
- * The draft of a Map or Set. It is a proxy, not a subclass of Map or Set. Native code bypasses overridden methods, so
- * it would silently treat an instance of a subclass as empty. Given a proxy, native code throws instead.
+ * The draft of a Map or Set. It is a proxy, not a subclass of Map or Set. Built-in functions such as `structuredClone`
+ * read a Map's internal storage and bypass overridden methods. A subclass that keeps its entries elsewhere would
+ * silently look empty to them, whereas a proxy makes them throw.
  */
 export class CollectionDraft extends TableDraft {
   get(_target: object, key: string | symbol): unknown {

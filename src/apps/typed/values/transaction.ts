@@ -1,7 +1,8 @@
 /**
- * One transaction on a `Store`, which is one run of a command or query. It hands out the drafts (draft.ts) through
- * which the handler sees the state. When the handler ends, the transaction either turns the changes into stored nodes
- * (nodes.ts), or undoes them.
+ * One transaction on a `Store`, which is one run of a command or query. The store keeps the state as a tree of nodes
+ * (nodes.ts). The handler never gets a node itself: the transaction lends it a proxy for each container, called a draft
+ * (draft.ts), and a copy of each Date or byte array. When the handler ends, the transaction either commits, by turning
+ * the changes into nodes, or undoes the changes.
  */
 import { keepShape } from '../../../base/keep-shape.ts';
 import { build, checkDepth, copy } from './build.ts';
@@ -13,7 +14,10 @@ import { Container, copyOf, type Entry, Leaf, List, type Stored, type Table } fr
 import { CollectionDraft, ObjectDraft } from './table-drafts.ts';
 import { checkValue, unwrap } from './walk.ts';
 
-/** Records that an entry was added to or removed from a table. These records form an undo list, newest first. */
+/**
+ * Records that an entry was added to or removed from a table, which is the node of an object, Map or Set. These records
+ * form an undo list, newest first.
+ */
 interface Relinked {
   readonly table: Table;
   readonly entry: Entry;
@@ -51,9 +55,9 @@ export class Transaction implements Scope {
    * Converts a value that the command has left in the state into its stored form. Plain JavaScript objects are copied
    * into new nodes.
    *
-   * The state must remain a tree, even if the command has put one node in several places. So an existing node is reused
-   * in the first place where it is found, which makes moving it cheap, and is copied in every further place. No place
-   * is missed: a command can only get a node by reading the slot that held it, and the commit visits all such slots.
+   * The state must remain a tree, even if the command has put one node in several places. So the first place in which
+   * the commit finds a node gets the node itself, which makes a move cheap. Every further place gets a copy. The commit
+   * also revisits the node's original place, because it visits every place that the command has read.
    */
   settle(value: unknown, depth: number): Stored {
     if (isPrimitive(value)) return value;

@@ -22,7 +22,8 @@ import {
 import { Container, DRAFT, Leaf, List, type Table } from './nodes.ts';
 
 /**
- * Returns the node behind a draft. Any other object is returned unchanged, even if it inherits from or wraps a draft.
+ * Returns the node behind a draft. Any other object is returned unchanged. An object that only inherits from a draft,
+ * or is a proxy around one, does not count as a draft.
  */
 export function unwrap(value: object): object {
   const draft = (value as { [DRAFT]?: { proxy: object; node: Container } })[DRAFT];
@@ -72,8 +73,8 @@ export function checkValue(value: unknown, depth = 0): void {
 }
 
 /**
- * Checks the children of a container. If this closure were inside `checkValue`, V8 would allocate memory on each call
- * of `checkValue`, even for a primitive.
+ * Checks the children of a container. This is a separate function for speed: if `checkValue` itself contained the arrow
+ * function, V8 would allocate room for the captured `depth` on each call of `checkValue`, even for a primitive.
  */
 function checkEntries(container: object, kind: ContainerKind, depth: number): void {
   visitEntries(container, kind, (_key, child) => checkValue(child, depth));

@@ -2,8 +2,10 @@
  * `certificate`: creates, lists, renews and revokes the TLS certificates of a cluster, and replaces their authority.
  *
  * The certificate authority is a directory, by default `ca` beside the cluster file. Each server and client has a `tls`
- * directory with its key and certificate. The commands change only local files, which the operator copies to other
- * hosts.
+ * directory with its key and certificate. While a running cluster migrates to TLS, these directories also hold a marker
+ * file named `optional`, which allows connections without TLS. `certificate require` ends the migration.
+ *
+ * The commands change only local files, which the operator copies to other hosts.
  */
 
 import type { X509Certificate } from 'node:crypto';
@@ -55,7 +57,7 @@ const certificateDays = integer({
 
 const parent = 'certificate';
 
-/** `certificate renew` advises replacing the authority when its own certificate expires within this time. */
+/** `certificate renew` advises replacing the authority when the authority's certificate expires within this time. */
 const YEAR_MILLIS = 365 * 24 * 3600 * 1000;
 
 const common = {

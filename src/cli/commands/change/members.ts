@@ -86,7 +86,7 @@ const stateOf = ({ storageUuid, status, refusal }: Member): string => {
   return status.storageUuid === storageUuid ? status.state : 'another-disk';
 };
 
-/** Returns the last index that is durable on the member's disk, or null if that disk does not answer. */
+/** Returns the last durable index on the member's disk. Null if no scribe with that disk answers at the address. */
 const durableOf = (member: Member): number | null =>
   member.status?.storageUuid === member.storageUuid ? member.status.durableIndex : null;
 
@@ -308,7 +308,8 @@ const moveMembers = defineCommand({
       throw badOption('--scribe id=host:port is needed: the scribe and its new address');
     const access = await contacts(settings);
     const moved = await Promise.all(settings.scribe.map((given) => movedScribe(parseScribe(given), access)));
-    // Update the cluster file first. Workers reread it to find the scribes, and no worker can be elected until then.
+    // Update the cluster file before looking for a leader. Workers reread it to find the moved scribes, and may need
+    // their votes to be elected.
     const addresses = new Set([...moved.map((member) => member.address), ...access.scribes]);
     if (settings.peers.length === 0) await writeContacts(settings.cluster, [...addresses].slice(0, MAX_SCRIBES));
     const known = { ...access, scribes: [...addresses] };

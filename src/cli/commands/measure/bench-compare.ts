@@ -23,8 +23,8 @@ const options = {
   }),
   failBelow: share({
     description:
-      "Exit with status 5 if a result is below this fraction of the baseline's, and the difference is not noise. " +
-      "A latency fails if it exceeds the baseline's divided by this fraction.",
+      "Exit with status 5 if a result is below this fraction of the baseline's. With 0.8, a latency fails above " +
+      "1.25 times the baseline's (1 / 0.8). If the difference may be noise, the fraction is halved.",
     defaultValue: 0,
   }),
   html: filePath({ description: 'Write an HTML page with the curves, bottlenecks and hardware to this file.' }),

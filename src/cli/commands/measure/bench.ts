@@ -216,9 +216,13 @@ const isFixed = ({ outstanding, rate, against, reader, sustain: minutes }: Bench
   minutes === undefined && (outstanding.length > 0 || rate !== undefined || against.length > 0 || reader);
 
 /**
- * Returns what `--allow-log-growth` permits on a running cluster. The load stays permanently in the cluster's archive,
- * and also in its log if the cluster takes no snapshots. For fixed loads, the option permits both. For a search or a
- * sustained load, it permits only the archive to grow, because these plans write enough to fill the scribes' disks.
+ * Returns where the benchmark's writes may stay for good on a running cluster, for `joinCluster`. They stay in the
+ * cluster's archive, if it has one, and also in its log if it takes no snapshots.
+ *
+ * - false: nowhere, because `--allow-log-growth` was not given.
+ * - true: in both the archive and the log. The option means this for fixed loads.
+ * - 'of the archive': only in the archive. The option means this for a search or a sustained load, which write enough
+ *   to fill the scribes' disks.
  */
 const allowedGrowth = (settings: BenchSettings) => settings.allowLogGrowth && (isFixed(settings) || 'of the archive');
 
@@ -293,7 +297,7 @@ async function openSubject(settings: BenchSettings, parentDirectory: string, con
   const prefix = joined ? `bench:${randomHex(8)}:` : 'bench:';
   if (workload === 'journal') return journalSubject({ parentDirectory, allowBuffered: settings.allowBuffered, verify });
   if (redis !== undefined) {
-    // For a Redis server that is already running, the disk is known only if the user names it with --dir.
+    // The report describes the disk. For a Redis server that is already running, only --dir can tell which disk it is.
     const system = { ...UNOBSERVED, hardware: () => localHardware(settings.dir ?? null) };
     const subject = await keyValueSubject({ ...splitAddress(redis), system, prefix, verify });
     note(`writing keys that begin with ${prefix}; they are removed afterwards`);

@@ -116,7 +116,10 @@ function namedHost({ hosts }: Fleet, { dir, against = [], loadOn: wanted }: Plac
   throw badOption(`--load-on: the fleet has no host ${wanted}; use one of ${hosts.map(({ name }) => name).join(', ')}`);
 }
 
-/** Copies the user's module to the host as a bundle, and returns its path there. A built-in machine is not copied. */
+/**
+ * Copies the module that `--machine` or `--calls` names to the host, as a bundle, and returns its path there. If
+ * `given` names a built-in state machine, nothing is copied and `given` is returned.
+ */
 async function bring(host: Host, option: 'machine' | 'calls', given: string | undefined): Promise<string | undefined> {
   if (given === undefined) return undefined;
   const { name } = await machineAt(`--${option}`, given);

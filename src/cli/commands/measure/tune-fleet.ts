@@ -3,7 +3,7 @@
  * installed), and copies that file to the hosts. The setting then survives restarts.
  *
  * The copying reuses the code of `fleet upgrade`, which would also roll out any other pending change. Therefore the
- * functions here first check that the hosts are up to date.
+ * functions here first check that the hosts are up to date: that they already use this machine's package and settings.
  */
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';

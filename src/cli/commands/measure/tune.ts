@@ -2,7 +2,9 @@
  * `tune`: searches for the number of calls in flight, the commands per call and the server settings that give the best
  * throughput or latency. It measures a temporary cluster, a running cluster, or an embedded log.
  *
- * With `--apply`, a better server setting is kept on the running cluster. The search itself is in src/tools/tune.
+ * A server setting can be in effect in three ways. The search tries a setting temporarily (`use`). With `--apply`, the
+ * running cluster keeps the best setting until its servers restart (`keep`). If that cluster is a fleet, the setting is
+ * also stored in its settings.toml, and so survives restarts (`store`). The search itself is in src/tools/tune.
  */
 
 import { writeFile } from 'node:fs/promises';
@@ -164,7 +166,8 @@ async function openSubject(settings: TuneSettings, machine: UserMachine | null, 
       workload: workload ?? 'synthetic',
       isRunning: true,
       use,
-      // Close even if resetting the settings fails. A server that does not answer lets its temporary setting expire.
+      // Close even if removing the temporary setting fails. A server that did not answer drops the setting by itself
+      // after a while.
       close: () => use(null).then(cluster.close, cluster.close),
     };
   }

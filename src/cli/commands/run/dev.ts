@@ -36,8 +36,9 @@ import { httpOptions } from '../../services/streams/options.ts';
 
 const REPLAY_PROGRESS_MILLIS = 2000;
 /**
- * How much of the log before a snapshot is kept for slow readers. By default a worker keeps a quarter of its snapshot
- * interval. `dev` uses a much shorter interval, so it explicitly sets the amount that the default interval would give.
+ * How long the scribes keep the entries that a snapshot covers, for slow readers: until the log has grown by this much.
+ * The default is a quarter of `--snapshot-log-mib`, so 64 MiB on an ordinary worker. `dev` takes snapshots much more
+ * often, which would lower that default, so it passes 64 explicitly.
  */
 const RETAIN_LOG_MIB = 64;
 

@@ -123,8 +123,8 @@ interface Made {
 }
 
 /**
- * Opens the archive at `url`, and calls `restore` with the options from the command line. Adds warnings about the
- * records that were in lost data blobs.
+ * Opens the archive at `url`, and calls `restore` with the options from the command line. If the restore has skipped
+ * lost data blobs, adds warnings about the records that they held.
  */
 async function fromArchive(
   settings: Settings<typeof options>,

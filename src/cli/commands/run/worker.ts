@@ -310,7 +310,8 @@ class WorkerStarter {
     const log = this.#log;
     const { resp, http, admin, sentinel } = settings;
     // If this process is killed, its connections must close immediately, so that the other servers notice (R9). Linux
-    // normally frees a dead process's memory before it closes the sockets, which is slow. holdMemory() avoids that.
+    // normally closes a dead process's sockets only after it has freed the memory, which is slow. holdMemory() starts a
+    // helper process that shares the memory, so that the sockets close first.
     holdMemory();
     await waitForAddresses([addressOf(place.host, place.port), resp, http, admin, sentinel], log);
     this.#engine = await openEngine(settings, place, log);
@@ -428,9 +429,9 @@ async function stopServing({ running, engine, resp, http, admin }: Serving): Pro
 }
 
 /**
- * Runs a worker and its other ports until a stop signal or a failure, and resolves with the exit code. `launch` finds
- * the cluster and starts the worker; it resolves with null if a stop signal comes first. `what` is the name of the
- * command.
+ * Runs a worker and its other ports until a stop signal or a failure, and resolves with the exit code.
+ * @param what - The name of the command, for its output.
+ * @param launch - Finds the cluster and starts the worker. Resolves with null if a stop signal comes first.
  */
 export async function runWorker(
   what: 'worker' | 'node',

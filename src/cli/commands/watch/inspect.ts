@@ -36,8 +36,10 @@ export const failureToJson = (failure: InspectReport['failure']): object | null 
   failure === null ? null : { ...failure, error: { code: failure.error.code, message: failure.error.message } };
 
 /**
- * Describes the damaged blocks that recovery would keep. It keeps a damaged block if checksums show which of the
- * block's batches are intact. `isLogDamaged` is true if a log needs a batch that cannot be read.
+ * Describes the damaged blocks that recovery would keep. Recovery keeps a damaged block if checksums show which of the
+ * block's batches are intact.
+ *
+ * @param isLogDamaged True if a log still needs a batch that cannot be read.
  */
 function describeDamagedBlocks(
   { damagedBlocks, rebuiltBlocks }: InspectReport['report'],

@@ -72,7 +72,10 @@ function exitCodeFor(alarms: readonly Alarm[]): number {
   return EXIT.foundWrong;
 }
 
-/** Returns the state of a worker's read lease. `not held`: the leader asks for a lease, but no quorum grants it. */
+/**
+ * Returns the text for a worker's `lease` column. `off`: leases are disabled. `on`: they are enabled, but this worker
+ * does not lead. A leader shows `held` or `not held`, depending on whether it has a lease now.
+ */
 function leaseOf({ role, lease }: WorkerStatus): string {
   if (lease.millis === 0) return 'off';
   if (role !== 'leader') return 'on';
@@ -126,8 +129,8 @@ const settingsInWords = (settings: object): string =>
     .join(', ');
 
 /**
- * Describes the settings that `tune` has changed on servers. The `kept` settings last until the server restarts. An
- * `override` lasts only during a measurement.
+ * Describes the settings that `tune` has changed on servers. A server's status has two kinds: those in `kept` last
+ * until the server restarts, and those in `override` last only during a measurement.
  */
 const describeOverrides = (status: ClusterStatus): string[] =>
   [...status.scribes.filter(answered), ...status.workers].flatMap((server) => {

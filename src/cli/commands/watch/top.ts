@@ -98,7 +98,8 @@ export const top = defineCommand({
     const { contacts } = await contactsIn(settings);
     const { stdout } = process;
     const isScreen = stdout.isTTY && !settings.once;
-    // With a single printout, no refresh can add a slow server later. So wait for servers as long as `status` does.
+    // A slow server that misses one refresh can appear in the next. A single printout has no second chance, so it waits
+    // for the servers as long as the command `status` does.
     const watch = new ClusterWatch(isScreen ? ANSWER_MILLIS : undefined);
     const draw = async (): Promise<string> => {
       const status = await watch.poll(contacts);

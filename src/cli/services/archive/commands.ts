@@ -69,8 +69,8 @@ async function settingWith(named: ArchiveOptions, leader: WorkerStatus): Promise
 }
 
 /**
- * Waits up to `FIRST_UPLOAD_MILLIS` until the changed configuration is archived, and returns the leader's latest
- * status.
+ * Waits until the archive has reached the log entry with the changed configuration, but at most `FIRST_UPLOAD_MILLIS`.
+ * Returns the leader's latest status in either case.
  */
 async function firstUpload(contacts: Contacts, { configuration }: WorkerStatus): Promise<WorkerStatus> {
   for (const end = systemClock.now() + FIRST_UPLOAD_MILLIS; ; await pause(POLL_MILLIS)) {

@@ -1,4 +1,7 @@
-/** After `init --without-lost-data-blobs`, finds out which named logs had records in the data blobs that were lost. */
+/**
+ * Finds out which named logs have lost records in a restore with `init --without-lost-data-blobs`. That flag lets a
+ * restore go on although some data blobs are lost.
+ */
 
 import { FLUSHED_QUERY, FLUSHED_RANGES, type FlushedRange } from '../../../apps/logs/format/queries.ts';
 import { NAMED_LOGS } from '../../../apps/logs/module.ts';

@@ -18,9 +18,9 @@ export const DEADLINE_MILLIS = 30_000;
 const RETRY_MILLIS = 200;
 
 /**
- * Waits until the leader's status shows whether its state machine has named logs. It has them if the status includes
- * their statistics. It has none if the leader is ready and reports no such statistics. Rejects with NO_LEADER after
- * `DEADLINE_MILLIS`.
+ * Returns the leader's status, as soon as that status shows whether the state machine has named logs. A status with
+ * statistics of named logs shows that it has. A status without them shows the opposite only once the leader is ready.
+ * Rejects with NO_LEADER after `DEADLINE_MILLIS`.
  */
 async function findLeader(contacts: ClusterContacts): Promise<WorkerStatus> {
   const watch = new ClusterWatch();

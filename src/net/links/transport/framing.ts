@@ -12,8 +12,8 @@ export const CLOSE = 8;
 export const PONG = 10;
 
 /**
- * The events of a connection. A buffer is valid only during the call that delivers it, with one exception: the handler
- * may keep a message that spans its whole underlying `ArrayBuffer`.
+ * The events of a connection. A buffer is valid only during the call that delivers it. The exception is a message that
+ * covers the whole of its underlying `ArrayBuffer`: the handler may retain such a message.
  */
 export interface FramingHandlers {
   message(bytes: Buffer): void;
@@ -54,8 +54,9 @@ export interface Framing {
 export interface FramingOptions extends Pick<ListenOptions, 'maxFrameBytes' | 'maxOutboxBytes'> {
   readonly isDialled: boolean;
   /**
-   * Whether to send a large message in fragments, with pongs between them. uWebSockets.js does not report a partly
-   * received message, so the sender would seem silent. The pongs show that the sender is alive. Default: false.
+   * Whether to send a large message in fragments, with pongs between them. A receiver that uses uWebSockets.js hears
+   * nothing of a message until all of it has arrived, so the sender would seem silent for that long. The pongs show
+   * that the sender is alive. Default: false.
    */
   readonly sendsFragments?: boolean;
   /** The HTTP response to the WebSocket upgrade, which is sent before any frame. Empty on the dialling side. */

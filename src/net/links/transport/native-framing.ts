@@ -15,8 +15,8 @@ import { BINARY, type Framing, type FramingHandlers, type FramingOptions } from 
 /** The size of the shared buffer for events. A message that does not fit is delivered in a buffer of its own. */
 const EVENTS_BYTES = 512 * 1024;
 /**
- * An event's header: u32 link id, u32 payload length, u16 kind, u16 close code, and u32 microseconds for which the
- * addon held the event back.
+ * An event's header: u32 link id, u32 payload length, u16 kind, u16 close code, and u32 microseconds by which the addon
+ * has delayed the event on purpose (see `Framing.heldMillis`).
  */
 const EVENT_HEADER_BYTES = 16;
 // The kinds of event.
@@ -33,7 +33,7 @@ export class NativeFramings {
   readonly links: NativeLinks;
   readonly #events = Buffer.allocUnsafeSlow(EVENTS_BYTES);
   readonly #open = new Map<number, NativeFraming>();
-  /** Kept in a field so that it is not garbage-collected: the addon holds it strongly only while a link is open. */
+  /** The addon references this callback strongly only while a link is open, so this field must keep it alive. */
   readonly #listener = (bytes: number, own: Buffer | undefined): void => this.#report(bytes, own);
 
   constructor() {

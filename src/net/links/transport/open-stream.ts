@@ -14,9 +14,11 @@ const anyHost = (): undefined => undefined;
 export type Stream = Socket | NativeTlsSocket;
 
 /**
- * Starts to connect to `address`, with TLS if there are `credentials`. With `isNative`, the addon does the TLS. With
- * `onread`, the stream reads into the caller's buffers and emits no `data` events. The addon's TLS does not support
- * `onread`.
+ * Starts to connect to `address`.
+ * @param credentials - The credentials for TLS, or null for plain TCP.
+ * @param isNative - Whether the addon does the TLS, instead of Node.js.
+ * @param onread - Makes the stream read into the caller's buffers, instead of emitting `data` events. The addon's TLS
+ * does not support this.
  */
 export function openStream(
   address: string,
@@ -29,8 +31,9 @@ export function openStream(
   const end = { ...(path === undefined ? { host, port, lookup } : { path }), ...(onread && { onread }) };
   if (credentials === null) return connect(end);
   const named = isIP(host) === 0 ? { servername: host } : null;
-  // A dialler offers at most one ALPN name (first-bytes.ts). When dialling a worker, WORKER_PROTOCOL takes the place of
-  // the request for a native link. Nothing is lost, because workers never accept native links.
+  // In the TLS handshake, a dialler can offer one ALPN protocol name as a hint (first-bytes.ts). That name asks either
+  // for a native link, or for the worker behind a shared port. A dialler never needs both, because workers do not
+  // accept native links.
   const protocol = namesWorker(address) ? WORKER_PROTOCOL : undefined;
   if (isNative) return new NativeTlsSocket(connect(end), credentials.settings, named?.servername ?? '', protocol);
   const offer = protocol === undefined ? null : { ALPNProtocols: [protocol] };

@@ -17,7 +17,10 @@ import { assert } from '../../../core/assert.ts';
 /** A connection with little traffic reads into small buffers, so that many idle connections hold little memory. */
 const SMALL_BYTES = 16 * 1024;
 const LARGE_BYTES = 256 * 1024;
-/** A read of at least this size marks the connection as busy. A TLS read gives at most 16 KiB, so this must be less. */
+/**
+ * A read of at least this size marks the connection as busy, so that it gets large buffers. The size must be below
+ * 16 KiB, which is the most that one read from a TLS socket returns.
+ */
 const LARGE_READ_BYTES = 8 * 1024;
 /**
  * The maximum number of full buffers that wait to return to the pool. Further ones are left to the garbage collector.
@@ -61,8 +64,8 @@ export class ReadBuffers extends EventEmitter {
       this.#usedBytes = 0;
     }
     assert(this.#current.length - this.#usedBytes > LARGE_READ_BYTES, 'a read buffer has room for the next read');
-    // Leave the last byte unused, so that no message fills a whole buffer. `keptFrame` (transport.ts) would keep such a
-    // message without copying it, and the message would be overwritten when this buffer is reused.
+    // Leave the last byte unused, so that no message fills a whole buffer. `keptFrame` (transport.ts) skips its copy
+    // for a message that fills its buffer. Such a message would be overwritten when this buffer is reused.
     return this.#current.subarray(this.#usedBytes, -1);
   }
 }

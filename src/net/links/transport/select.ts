@@ -36,8 +36,10 @@ function whyNotLoaded(error: Error): string {
 }
 
 /**
- * Creates the transport of a client or a server. `server` is the server's role, or undefined for a client. If `choice`
- * is `uws`, rejects with BAD_OPTION when uWebSockets.js cannot be loaded, or when `security` has certificates.
+ * Creates the transport of a client or a server. If `choice` is `uws`, rejects with BAD_OPTION when uWebSockets.js
+ * cannot be loaded, or when `security` has certificates.
+ * @param server The server's role, or undefined for a client.
+ * @param share Given if the server shares its port, as the scribe and the worker of a node do.
  */
 export async function selectTransport(
   choice: TransportChoice,

@@ -1,7 +1,7 @@
 /**
  * Implements `Link` on one of Node's sockets, after the upgrade to WebSocket. A `Framing` encodes and decodes the
- * frames. This class adds the close handshake and answers pings. It also sends receipts, which are unsolicited pongs
- * that show a busy sender that this side is alive (receipts.ts).
+ * frames. This class adds the close handshake and answers pings. It also sends unsolicited pongs, called receipts
+ * (receipts.ts). They show that this side is alive to a peer whose own pings are queued behind much data.
  */
 import type { Socket } from 'node:net';
 import type { NativeLink } from '../../../base/addon/addon.ts';
@@ -163,7 +163,10 @@ export class SocketLink implements Link {
     if (!this.#closing && this.outboxBytes === 0) this.#framing.sendControl(PONG, bytes);
   }
 
-  /** Marks the link as closing, and destroys it later if it stalls. Returns false if the link was already closing. */
+  /**
+   * Marks the link as closing. From now on, the socket is destroyed if the link stops sending and receiving data.
+   * Returns false if the link was already closing.
+   */
   #beginClosing(code: number): boolean {
     if (this.#closing) return false;
     this.#closing = true;

@@ -30,7 +30,8 @@ export interface Link {
   /** The role and id in the peer's certificate; null without TLS. */
   readonly certified: CertifiedName | null;
   /**
-   * True if a received frame that fills its whole `ArrayBuffer` is never overwritten, so `keptFrame` need not copy it.
+   * True if the link never reuses the memory of a received frame that has an `ArrayBuffer` to itself. The receiver can
+   * then keep such a frame without copying it (see `keptFrame`).
    */
   readonly givesFramesAway?: boolean;
   /** Set if the addon reads and writes this link. */
@@ -38,8 +39,8 @@ export interface Link {
   /** True if the peer has announced that its end of the link is native. With TLS, the two ends may differ. */
   readonly isPeerNative?: boolean;
   /**
-   * How long the addon delayed the frame that is being delivered. On a leader, the addon holds back the scribes'
-   * replies until there are enough to commit an entry (see `awaitQuorum` in links.ts).
+   * How long the addon held back the frame that is now being passed to the `message` handler. On a leader, the addon
+   * holds back the scribes' replies until there are enough to commit an entry (see `awaitQuorum` in links.ts).
    */
   readonly heldMillis?: number;
   /** Returns the kernel's TCP counters for this connection, or null if unavailable. Absent with uWebSockets.js. */
@@ -117,7 +118,7 @@ export interface Transport {
   readonly nativeLinks?: NativeLinks;
   /** True if a peer that connects may request a native link. Such a link uses two file descriptors. */
   readonly acceptsNative?: boolean;
-  /** True if another server shares the port, so that each of the two may use half of the port's file descriptors. */
+  /** True if a node's scribe and worker share the port. Each may then use half of the file descriptors for links. */
   readonly sharesPort?: boolean;
   /** Why this server cannot have native links. Absent if native links are available, and in a client. */
   readonly nativeUnavailableReason?: string;

@@ -18,8 +18,9 @@ const REFUSAL_HEADER = 'scriptorium-refusal';
  */
 const NATIVE_HEADER = 'scriptorium-native';
 /**
- * With this response header, the acceptor says that large messages may be sent whole. Without it, the acceptor may be
- * uWebSockets.js, to which a peer seems silent while a message is arriving. The dialler then sends fragments.
+ * With this response header, the acceptor says that large messages may be sent whole. An acceptor that omits it may be
+ * uWebSockets.js, which does not report a partly received message, so the sender of a large message would seem silent.
+ * To such an acceptor, the dialler sends large messages in fragments (see `sendsFragments` in framing.ts).
  */
 const WHOLE_HEADER = 'scriptorium-whole';
 const MAX_REFUSAL_CHARACTERS = 400;
@@ -36,7 +37,7 @@ export interface Head {
 
 /**
  * Reads an HTTP head from `socket`, and calls `done` at most once. `done` gets null if the bytes are not HTTP or the
- * head is too long. This function then stops listening to the socket, so `done` must take over reading it.
+ * head is too long. This function stops listening before it calls `done`, so `done` must take over reading the socket.
  */
 export function readHead(socket: EventEmitter, done: (head: Head | null) => void): void {
   let text = '';
@@ -44,7 +45,7 @@ export function readHead(socket: EventEmitter, done: (head: Head | null) => void
     const before = text.length;
     text += bytes.toString('latin1', 0, MAX_HEAD_BYTES - before);
     const end = text.indexOf('\r\n\r\n', Math.max(0, before - 3));
-    // Check only the new bytes. The pattern must start with a capital letter, so prepend the head's first character.
+    // Check only the new bytes. MAY_BE_HEAD expects a capital letter first, so prepend the head's first character.
     const isText = MAY_BE_HEAD.test(text.slice(0, 1) + text.slice(before, end < 0 ? undefined : end));
     if (isText && end < 0 && text.length < MAX_HEAD_BYTES) return;
     socket.off('data', read);

@@ -20,8 +20,9 @@ export class UwsLimiter {
   /** Number of open connections that are not WebSocket links. */
   #unauthenticatedCount = 0;
   /**
-   * Connections that have not sent a request yet, oldest first. A connection's handle becomes invalid when it sends a
-   * request or closes. The library does not say which connection did so, so the whole list is emptied on either event.
+   * The connections that the limiter can close, oldest first. None of them has sent a request yet. A connection's
+   * handle becomes invalid when it sends a request or closes, and the library does not say which connection did so. On
+   * either event, the whole list is therefore emptied, although the other connections stay open.
    */
   #unauthenticated: UnauthenticatedSocket[] = [];
   /** True while the limiter itself closes a connection. That handle is already off the list, so the rest stay valid. */
@@ -43,9 +44,8 @@ export class UwsLimiter {
     const max = Math.max(MIN_UNAUTHENTICATED, this.#capacity * UNAUTHENTICATED_SHARE);
     const isFull = this.#unauthenticatedCount + this.#links.size > this.#capacity;
     const isCrowded = isFull || this.#unauthenticated.length > max || this.#unauthenticatedCount > 2 * max;
-    // Connections that were removed when the list was emptied still count, but can no longer be closed. They must not
-    // lock out new clients, so spare the new connection if it is the only one on the list. Few connections get into
-    // that state, because the list is emptied only when a connection closes or sends a request.
+    // Connections that were dropped from the list still count, but the limiter can no longer close them. If the new
+    // connection is the only one on the list, closing it would let those connections lock out every new client.
     const isSpared = this.#unauthenticated.length === 1 && this.#links.size < this.#capacity;
     if (!isCrowded || isSpared) return;
     this.#isEvicting = true;
@@ -64,7 +64,7 @@ export class UwsLimiter {
   }
 }
 
-/** Whether this process can open one more file descriptor. */
+/** Whether this process can open one more file descriptor. If it cannot, the transport stops accepting connections. */
 export function hasDescriptors(): boolean {
   try {
     closeSync(openSync('/dev/null', 'r'));
@@ -77,7 +77,10 @@ export function hasDescriptors(): boolean {
 /** The kernel's numbers for the TCP states FIN_WAIT1, FIN_WAIT2, LAST_ACK and CLOSING. */
 const BEING_CLOSED: ReadonlySet<string | undefined> = new Set(['04', '05', '09', '0B']);
 
-/** Whether all connections of `port` that are being closed have sent their last data, according to /proc/net. */
+/**
+ * Whether all connections of `port` that are being closed have sent their last data, according to /proc/net. The
+ * transport waits for this when it shuts down, because uWebSockets.js would drop data that is still in flight.
+ */
 export function hasDrained(port: number): boolean {
   const suffix = `:${port.toString(16).toUpperCase().padStart(4, '0')}`;
   const connections = ['/proc/net/tcp', '/proc/net/tcp6'].flatMap((table) => {

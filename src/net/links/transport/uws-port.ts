@@ -37,7 +37,8 @@ export async function listenOn(
   let socket = await bind(app, host, wanted);
   if (socket === false) {
     app.close();
-    await freePort(host, wanted); // The library gives no reason for the failure. Node.js throws one if it fails too.
+    // The library gives no reason for the failure. So try the port with Node.js, whose error says why.
+    await freePort(host, wanted);
     throw new ScriptoriumError('PORT_IN_USE', `cannot listen on ${host}:${wanted}: another process was using the port`);
   }
   const port = library.us_socket_local_port(socket);
@@ -72,8 +73,8 @@ function bind(app: TemplatedApp, host: string, port: number): Promise<ListenSock
 }
 
 /**
- * Finds a free port, or checks that the port `wanted` is free. If uWebSockets.js chose a port itself, its socket would
- * not have SO_REUSEADDR, so the port could not be reopened later.
+ * Finds a free port, or checks that the port `wanted` is free. uWebSockets.js could choose a free port itself, but its
+ * socket would then lack SO_REUSEADDR. `listenOn` needs that option to reopen the port after it has closed it.
  */
 async function freePort(host: string, wanted = 0): Promise<number> {
   const server = createServer();

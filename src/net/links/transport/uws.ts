@@ -37,7 +37,7 @@ class UwsLink implements Link {
   #closing = false;
   /**
    * Set while a closing link sends its queued data. Holds the close frame to send afterwards, and the function that
-   * stops `watchDrain`.
+   * cancels `watchDrain`, which aborts the link if it stops making progress.
    */
   #draining: { readonly code: number; readonly reason: string; stopWatching(): void } | null = null;
   #closeCode: number | undefined;
@@ -85,8 +85,8 @@ class UwsLink implements Link {
     if (this.#closing) return;
     this.#closing = true;
     this.#closeCode = code;
-    // Closing the socket runs the `closed` handler synchronously, but callers expect `close` to return first. So defer
-    // it.
+    // Closing the socket runs the `closed` handler synchronously, but callers expect this method to return before that
+    // handler runs. So close the socket in a microtask.
     queueMicrotask(() => {
       if (this.#socket === undefined) return;
       const stopWatching = watchDrain(this, () => this.#socket?.close());
@@ -121,7 +121,10 @@ class UwsLink implements Link {
     else this.close(CLOSE_UNSUPPORTED, 'text frame');
   }
 
-  /** Called when queued data was sent. Ends a closing link once its queue is empty, because `end` drops queued data. */
+  /**
+   * Called when queued data was sent. If the link is closing and its queue is now empty, this ends the connection. It
+   * must not end earlier, because the library's `end` drops queued data.
+   */
   drained(): void {
     if (this.#draining === null || this.outboxBytes > 0) return;
     const { code, reason, stopWatching } = this.#draining;

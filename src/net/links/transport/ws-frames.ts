@@ -20,15 +20,14 @@ import { Receiver, Sender } from './ws-library.ts';
 const MARK = new Uint8Array(1);
 
 /**
- * A message may arrive in only a limited number of pieces. There are two kinds of pieces: WebSocket fragments, and
- * chunks (reads from the socket). Both limits include `SPARE_PIECES` as a margin.
+ * These constants set the limits on the number of pieces in which one message may arrive. There is one limit for each
+ * of two kinds of pieces, and `SPARE_PIECES` is added to both as a margin.
  *
- * Fragments cost memory, because each keeps its whole chunk alive. The limit allows for fragments of `MARK_BYTES`, the
- * size that our diallers send.
- *
- * Chunks cost time. `ws` joins them synchronously, and very many chunks block the thread so long that a leader loses
- * its leadership. So the chunks of a message of maximum size must average at least `MIN_MEAN_CHUNK_BYTES`. That is less
- * than one full TCP segment, even with the smallest packets that IPv6 allows.
+ * - WebSocket fragments (`maxFragments`) cost memory, because each keeps alive the whole buffer in which it was read.
+ *   Our diallers send fragments of `MARK_BYTES`, so the limit allows for a largest message in fragments of that size.
+ * - Reads from the socket, or chunks (`maxBufferedChunks`), cost time. `ws` joins them synchronously, and very many can
+ *   block the thread so long that a leader loses its leadership. The limit allows for a largest message in chunks of
+ *   `MIN_MEAN_CHUNK_BYTES`. A full TCP segment holds more than that, even with the smallest MTU that IPv6 allows.
  */
 const SPARE_PIECES = 64;
 const MIN_MEAN_CHUNK_BYTES = 1024;

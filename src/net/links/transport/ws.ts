@@ -51,9 +51,11 @@ export interface Dialling {
  * - If the addon made the TLS handshake, the addon is used. Returns null if the addon cannot take the connection over,
  *   because the connection has closed or no file descriptor is free.
  * - If Node made the TLS handshake, `ws` is used.
- * - Without TLS, the addon is tried if both sides have offered a native link (`bothAgree`). Otherwise `ws` is used.
+ * - Without TLS, the addon is used if `bothAgree` is true and the addon can take the connection over. Otherwise `ws`
+ *   is used.
  *
- * `optionsIf` returns the framing options for the choice that is made.
+ * @param bothAgree Whether the peer has offered a native link. This side has offered one if `native` is not null.
+ * @param optionsIf Returns the framing options. Its argument is true for the addon, and false for `ws`.
  */
 function framingOf(
   stream: Stream,

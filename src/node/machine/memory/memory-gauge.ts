@@ -14,11 +14,14 @@ import { collectGarbage } from './collect-garbage.ts';
  * 3 `sessions`, 4 `hasCopy`, 5 `hostBytes`, 6 `headroomBytes`.
  */
 const FIELDS = 7;
-/** Bounds of the interval between measurements of the process. One measurement can take 0.4 ms, as much as a write. */
+/**
+ * Bounds of the interval between two measurements of the process's memory. Measuring is kept rare, because it can take
+ * 0.4 ms, which is as long as a write takes.
+ */
 const POLL_MILLIS = { min: 5, max: 250 };
 /**
- * The fastest rate at which the need for memory can grow. A process can obtain about 2 GiB of pages per second, and the
- * state counts twice, because a snapshot needs a second copy of it.
+ * The fastest rate at which the need for memory can grow: about 4 GiB per second. A process can obtain about 2 GiB of
+ * pages per second. Each byte of state counts twice, because a snapshot needs a second copy of the state.
  */
 const MAX_BYTES_PER_MILLI = 4 * 1024 * 1024;
 /**
@@ -64,7 +67,7 @@ export class MemoryGauge {
     this.#fields[3] = count;
   }
 
-  /** The interval between measurements of the process. The less headroom is left, the shorter the interval. */
+  /** The interval between measurements of the process: the shortest time in which the headroom could be used up. */
   get pollMillis(): number {
     return Math.min(POLL_MILLIS.max, Math.max(POLL_MILLIS.min, this.#fields[6]! / MAX_BYTES_PER_MILLI));
   }

@@ -19,11 +19,17 @@ import type { MemoryGauge } from './memory-gauge.ts';
 import { limitBytes, ProcessNeed, type ProcessReading, residentBytes, SHARES_PROCESS } from './process-memory.ts';
 
 const MEBIBYTE = 1024 * 1024;
-/** Each task counts as at least this many bytes toward SAMPLE_BYTES, since even small tasks allocate memory. */
+/**
+ * A task is one piece of work for the thread, such as applying commands or answering queries. Each task counts as at
+ * least this many bytes toward SAMPLE_BYTES, since even small tasks allocate memory.
+ */
 const MIN_TASK_BYTES = 4096;
 /** The heap's size is sampled once per this many bytes of commands, because a sample takes a microsecond. */
 const SAMPLE_BYTES = 64 * 1024;
-/** The GC profile is read when memory use has changed by this fraction of the heap. Reading takes 50 microseconds. */
+/**
+ * The smallest change in memory use that the meter reacts to, as a fraction of a limit. For example, the GC profile is
+ * read when memory use has changed by one STEP of the heap's limit. Reading it takes 50 microseconds.
+ */
 const STEP = 1 / 64;
 /** The GC profile is also read after this many samples, because the profile grows with each collection. */
 const MAX_SAMPLES = 256;
@@ -33,9 +39,9 @@ const MAX_SAMPLES = 256;
  */
 const NEARLY_ALL = 7 / 8;
 /**
- * The share of the process's limit at which a thread forces a garbage collection while a second copy of the state
- * exists. The usual threshold is FULL_SHARE. This one is lower because the copy runs in a second thread, and each
- * thread can collect only its own garbage.
+ * A thread forces a garbage collection when the process reaches FULL_SHARE of its limit, or this lower share while a
+ * second copy of the state exists. The copy runs in a second thread, so part of the garbage then belongs to another
+ * thread, and a thread can collect only its own.
  */
 const TIGHT_SHARE = FULL_SHARE - 6 * STEP;
 /** A second copy of the state is abandoned when the process reaches this share of its limit, to save the worker. */
@@ -71,8 +77,8 @@ export class MemoryMeter {
   #processUse: MemoryUse;
   #polledAt = 0;
   /**
-   * The lowest share of the process's limit since the last forced collection, and whether a second copy of the state
-   * existed at that collection.
+   * `share` is the lowest share of the process's limit that was in use since the last forced collection. Growth is
+   * measured from there. `hasCopy` says whether a second copy of the state existed at that collection.
    */
   #lowest = { share: 0, hasCopy: false };
   #profiler = startProfiler();
@@ -91,9 +97,10 @@ export class MemoryMeter {
   }
 
   /**
-   * Decides whether native memory counts as state, given the state machine's code. In a worker's own process, it always
-   * counts. In an application's process, the application's memory looks like native memory too. There it counts only if
-   * the code could have native state, because it imports a native package or `node:sqlite`.
+   * Tells the meter which code the state machine runs, so that it can decide whether native memory (memory that belongs
+   * to no JavaScript heap) counts as state. If the worker has a process to itself, it always counts. In an embedded
+   * node, the meter cannot tell it from the application's memory. There it counts only if the code could have native
+   * state, because it imports a native package or `node:sqlite`.
    */
   runs(program: Program): void {
     const isNative = 'text' in program && (program.packages.length > 0 || program.text.includes('node:sqlite'));
@@ -147,7 +154,8 @@ export class MemoryMeter {
 
   /**
    * Measures the process's memory. The measurement includes garbage, so this method forces a collection before it
-   * reports the process as full.
+   * reports the process as full. It forces another only if the share has since grown by more than two STEPs, or if the
+   * second copy of the state has gone. A second copy also collects before it gives up for lack of room.
    */
   #watchProcess(): void {
     this.#noteProcess(this.#processUse.limitBytes);

@@ -8,7 +8,8 @@ import { totalmem } from 'node:os';
 import { join } from 'node:path';
 
 /**
- * A key for `setEnvironmentData`. An embedded node sets it to true, since it shares its process with an application.
+ * A key for `setEnvironmentData`, which an embedded node sets to true. It says that the process also runs an
+ * application, so the process's native memory may not belong to the state.
  */
 export const SHARES_PROCESS = 'scriptorium:shares-process';
 
@@ -78,11 +79,12 @@ export interface ProcessReading {
  * thread, plus native memory that belongs to no JavaScript heap, such as a database in a native library.
  */
 export class ProcessNeed {
-  /** Native memory before there was any state. */
+  /** The process's native memory before there was any state. Only the growth beyond it is attributed to the state. */
   readonly #baseBytes: number;
   /**
-   * Memory outside the state machine's thread. While a second copy of the state exists, this field and `#nativeBytes`
-   * may shrink but not grow. The copy's memory would show up in both fields, but the estimate already includes a copy.
+   * Memory outside the state machine's thread. A second copy of the state raises the readings for this field and for
+   * `#nativeBytes`. But the estimate adds the size of a copy anyway, and must not count it twice. So while a copy
+   * exists, both fields may shrink but not grow.
    */
   #otherBytes: number;
   /** The native memory that is attributed to the state. */

@@ -14,14 +14,15 @@ export const DEFINED_MACHINE = Symbol.for(DEFINED_MACHINE_KEY);
 const isDefined = (value: unknown): boolean => typeof value === 'function' && DEFINED_MACHINE in value;
 
 /**
- * Returns the state machine that a module exports: a function that is the default export, or any export that
- * `defineMachine` has made. Returns undefined unless there is exactly one such value. A byte-level state machine must
- * be the default export, because its factory looks like any other function.
+ * Returns the state machine that a module exports, or undefined unless there is exactly one candidate. The candidates
+ * are the default export if it is a function, and every export that `defineMachine` has made. A byte-level state
+ * machine must be the default export, because its factory looks like any other function.
  *
- * If a module exports a typed machine and a different default function, the application may mean either, and workers
- * could silently run the wrong one. Such a module is therefore refused. The exception is code that may come from a log,
- * which `mayBeLogged` indicates. Earlier versions of scriptorium took the default export, and code that they have
- * logged must still load, so the default export wins in that case.
+ * So a module that exports a typed machine and a different default function is refused. The application may mean
+ * either, and workers could silently run the wrong one.
+ *
+ * @param mayBeLogged - True if the code may come from the replicated log. A default function then wins over all other
+ *   candidates. Earlier versions of scriptorium chose the default export, and code that they logged must still load.
  */
 export function exportedMachine(exports: { readonly default?: unknown }, mayBeLogged = false): unknown {
   // The exports of a CommonJS module are properties of the default export.

@@ -8,6 +8,10 @@
  *
  * Host access in the user's own files is refused. Libraries often read a variable such as `NODE_ENV`, so host access in
  * a library is accepted, but the library sees an empty `process.env`. This check catches mistakes; it is not a sandbox.
+ *
+ * To find the accesses, esbuild first replaces each use of a host global with a marker, such as `__host0_fetch` for
+ * `fetch`. `checkHostAccess` searches for the markers, and looks up in the source map which file each one comes from.
+ * The markers are then turned back into globals (`unmarkHostGlobals`).
  */
 import { readFileSync } from 'node:fs';
 import { isBuiltin, SourceMap } from 'node:module';
@@ -46,10 +50,10 @@ const PROCESS_VIEW = '__processWithoutEnvironment';
 const DECLARE_PROCESS_VIEW = `var ${PROCESS_VIEW} = new Proxy(process, { get: (real, key) => key === "env" ? {} : real[key] });`;
 
 /**
- * Returns esbuild options that turn the markers back into globals, and give libraries an empty environment.
- * `process.env` is replaced by `{}`. A library may also use `process` as a value, as in `const { env } = process`. In
- * that case, `process` is replaced throughout the bundle by a proxy whose `env` is empty. `marked` is the text of the
- * bundle with the markers.
+ * Returns esbuild options that turn the markers back into globals, and give libraries an empty environment by replacing
+ * `process.env` with `{}`. That is not enough if a library uses `process` as a value, as in `const { env } = process`.
+ * In that case, `process` is replaced throughout the bundle by a proxy whose `env` is empty.
+ * @param marked - The text of the bundle with the markers.
  */
 export function unmarkHostGlobals(marked: string): { define: Record<string, string>; banner: string } {
   const needsView = [...marked.matchAll(MARKED_USE)].some(

@@ -39,16 +39,18 @@ export interface CodeSource {
 }
 
 /**
- * A code upgrade, in the log entry `index`, that rebuilds the state by replaying the log (`CodeUpgrade.replays`). The
- * new code `to` stands in for the old code `from` in all entries before `index`.
+ * A code upgrade whose new code rebuilds the state by replaying the log (`CodeUpgrade.replays`). `index` is the log
+ * entry of the upgrade. The new code `to` also applies the earlier entries that the log assigns to the old code `from`,
+ * so it "stands in" for the old code.
  */
 export interface StandIn extends CodeUpgrade {
   readonly index: Index;
 }
 
 /**
- * Returns the code that must apply the entry `index`. This is `code`, which the log names for that entry, unless later
- * upgrades in `standIns` have replaced it. `standIns` must be in log order.
+ * Returns the code that must apply the entry `index`. That is normally `code`, the code that the log assigns to the
+ * entry. But if a later upgrade in `standIns` replaces `code`, the result is the new code of that upgrade, which may in
+ * turn be replaced. `standIns` must be in log order.
  */
 export const codeInPlaceOf = (code: MachineCode, index: Index, standIns: readonly StandIn[]): MachineCode =>
   standIns.reduce((now, standIn) => (index < standIn.index && isSameCode(now, standIn.from) ? standIn.to : now), code);
@@ -61,7 +63,7 @@ export class CodeLibrary {
   /** Fetches a bundle from the scribes; the worker sets this. Rejects with CODE_MISSING if no trusted copy exists. */
   fetch: (code: MachineCode) => Promise<Bundle> = (code) =>
     Promise.reject(codeMissing(code, 'this worker does not have it'));
-  /** The code upgrades of the kind `StandIn` that any state machine thread of this worker has reached in the log. */
+  /** The upgrades by replay (see `StandIn`) that any state machine thread of this worker has reached in the log. */
   readonly standIns: StandIn[] = [];
   readonly #program: Program;
   readonly #earlierHashes: readonly string[];
@@ -97,7 +99,10 @@ export class CodeLibrary {
     return { ...this.own, settings: settingsTextOf(this.#program) };
   }
 
-  /** Whether `code` is the worker's own code, or was bundled from the same source for an earlier runtime version. */
+  /**
+   * Whether `code` was made from the same source as the worker's own code. The hash of a bundle also covers the version
+   * of its runtime (`MachineRuntime`), so the same source has another hash for each earlier version.
+   */
   isOwnSource(code: MachineCode): boolean {
     return isSameCode(code, this.own) || this.#earlierHashes.includes(code.hash);
   }
@@ -125,7 +130,7 @@ export class CodeLibrary {
       return await this.fetch(code);
     } catch (error) {
       const beside = await bundleModule(new URL(encodeURIComponent(code.file), this.home)).catch(() => null);
-      // If only the settings have changed, the worker's own code matches too.
+      // Try the worker's own bundle too, because an upgrade may change only the settings.
       const bundles = [beside, this.#program].filter(
         (candidate): candidate is Bundle => candidate !== null && 'text' in candidate,
       );

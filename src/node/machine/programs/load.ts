@@ -23,8 +23,8 @@ let loads = 0;
  * Evaluates a program, and returns the state machine's factory that it exports. Each call makes a new instance of a
  * bundle. This function replaces globals, so call it only in a thread that is reserved for the state machine.
  * @param home - The URL of the worker's module. The search for native packages starts in its directory.
- * @param mayBeLogged - True if the code may come from a log. Such code must load even if it exports several candidates
- *   for the state machine (see exported-machine.ts).
+ * @param mayBeLogged - True if the code may come from the replicated log. A module that exports several possible state
+ *   machines is normally refused. But logged code must still load, so its default export is then used.
  * @throws What the module's top level throws.
  */
 export async function loadProgram(program: Program, home: string, mayBeLogged = false): Promise<unknown> {

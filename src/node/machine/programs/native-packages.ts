@@ -32,8 +32,11 @@ function hasBinary(directory: string): boolean {
 }
 
 /**
- * Returns a function that loads the package, or a path inside it. The package may be installed under any alias, so that
- * two versions can coexist during a deploy. Throws if the package is in no `node_modules` in or above `home`.
+ * Finds the installed package with this name and version. Returns a function that loads the package, or a path inside
+ * it. The package may be installed under any alias, so that two versions can coexist during a deploy.
+ *
+ * The search begins at `directory`, relative to `home`, and continues in every `node_modules` in or above `home`.
+ * Throws if the package is not found.
  */
 export function findPackage({ name, version, directory }: NativePackage, home: string): (inside: string) => unknown {
   for (const root of candidates(resolve(home, directory), home)) {

@@ -3,7 +3,7 @@
  * leader logs a plan (wire/data-blob-plan.ts): a list of ranges to copy from earlier commands and other data blobs.
  * bulk-scanner.ts passes each committed plan to the assembler, which carries out one plan at a time.
  *
- * The ranges are sorted, so each source is read once and in order. Every copied byte is verified against a checksum.
+ * The assembler sorts the ranges, to read each source once and in order. It verifies every copied byte by a checksum.
  * If a plan cannot be carried out, repair.ts later fetches the data blob from another scribe.
  */
 import { crc32c } from '../../../base/addon/addon.ts';
@@ -184,8 +184,8 @@ function addInReads({ source, offset, length, to }: Copy, copies: DataBlobCopy[]
 }
 
 /**
- * Groups spans, which are merged ranges of at most 1 MiB, into reads. A group ends once it has READ_BYTES, so the
- * largest group is about twice that size.
+ * Groups spans into reads. A span is a range of at most 1 MiB into which `spansOf` has merged nearby ranges. A group
+ * ends once it has READ_BYTES, so the largest group is about twice that size.
  */
 function* readsOf<Span extends DataBlobRange>(spans: readonly Span[]): Generator<readonly Span[], void> {
   let read: Span[] = [];

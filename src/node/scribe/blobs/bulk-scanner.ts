@@ -5,6 +5,8 @@
  *   and the journal is prevented from reusing that segment (storage/blobs/kept-segments.ts).
  * - A plan is passed to assembler.ts, which builds the data blob.
  *
+ * Before the scribe drops entries from its log, it calls `keep()`, which makes the registered positions durable.
+ *
  * The scanner must never process an uncommitted entry, because a new leader may still replace that entry.
  */
 import { systemClock } from '../../../base/clock.ts';
@@ -23,8 +25,9 @@ import type { JournalStore } from '../log-store.ts';
 /** How long a request waits for this scribe's log to catch up. */
 const LAG_MILLIS = 2000;
 /**
- * How long a damaged batch makes `keep` fail. The failures leave time to repair the batch. Afterwards the batch is
- * accepted as a gap in its data blob, or else a batch that no scribe can read would block log compaction forever.
+ * For this long after a bulk batch was found damaged, `keep()` fails. The batch therefore stays in the log, where it
+ * can be repaired. After this time, `keep()` succeeds and leaves a gap in the batch's data blob. Without this limit, a
+ * batch that no scribe can read would block log compaction forever.
  */
 const REPAIR_MILLIS = 30_000;
 
@@ -139,14 +142,15 @@ export class BulkScanner {
   }
 
   /**
-   * Skips the entries up to `index`. Call this before the start of the log moves to a snapshot at that index. The
-   * journal may still hold uncommitted entries below that index until it drops them, and they must not be scanned.
+   * Makes the scanner skip the entries up to `index`. Call this before a snapshot replaces the log up to that index.
+   * All entries up to `index` then count as committed, but the journal may still hold uncommitted entries from an old
+   * leader there. Those must not be scanned.
    */
   skipTo(index: Index): void {
     this.scanned = Math.max(this.scanned, index);
   }
 
-  /** Deletes the kept segments that are no longer needed. The scanner does this so that it never overlaps a scan. */
+  /** Deletes the kept segments that are no longer needed. It is a method of the scanner so that no scan overlaps it. */
   sweep(): Promise<void> {
     return this.#turn.run(1, () => this.#options.files.kept.sweep());
   }

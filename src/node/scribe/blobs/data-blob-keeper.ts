@@ -33,10 +33,12 @@ const HOLD_MILLIS = 60_000;
 /** The pause before a catalog that has to wait is checked again. */
 const RETRY_MILLIS = 250;
 /**
- * Thresholds for tiering, as fractions of the space that data blobs may use. Eviction begins above `evictAbove`, which
- * leaves the rest of the space for new data during an outage of the archive. Eviction ends at `evictDownTo`. Evicted
- * data blobs are fetched again only up to `takeBackUpTo`. The distance between the thresholds keeps data blobs from
- * being evicted and fetched over and over.
+ * Thresholds for tiering, as fractions of the space that data blobs may use:
+ * - `evictAbove`: eviction begins above this. The rest of the space is for new data during an outage of the archive.
+ * - `evictDownTo`: eviction ends here.
+ * - `takeBackUpTo`: evicted data blobs are fetched again only up to this.
+ *
+ * The distance between the thresholds keeps data blobs from being evicted and fetched over and over.
  */
 const SHARE = { evictAbove: 0.5, evictDownTo: 0.4, takeBackUpTo: 0.3 };
 /** With tiering off, cold data blobs are fetched again up to this fraction of the space. The rest is for new data. */
@@ -71,14 +73,14 @@ interface WaitingFacts extends Unarchived {
 }
 
 /**
- * Holds back catalogs until the archive has the log up to their index. The archive then also has every data blob that
- * they declare dead. Nothing is held back if the dead data blobs exceed `maxUnarchivedBytes`, or if the disk is short
- * of space.
+ * Holds back catalogs until the archive has the log up to their index. By then, the archive also has every data blob
+ * that they declare dead, so the scribe's copy can go. The wait ends early if the dead data blobs take more than
+ * `maxUnarchivedBytes`, or if they take any space on a disk that is short of it.
  */
 export class WaitingCatalogs {
   /**
-   * The oldest waiting catalog is kept in addition to the newest. An archive that always lags a little never reaches
-   * the index of the newest catalog, but does reach that of the oldest.
+   * The oldest waiting catalog is kept in addition to the newest. With only the newest, an archive that always lags a
+   * little would never let any catalog take effect. Such an archive does reach the index of the oldest.
    */
   #oldest: DataBlobCatalog | null = null;
   #newest: DataBlobCatalog | null = null;
@@ -119,7 +121,7 @@ export class DataBlobKeeper {
   readonly #waiting = new WaitingCatalogs();
   #newest: DataBlobCatalog;
   #isDead: (id: number) => boolean;
-  /** The end of the queue in which deletions and evictions run, one at a time. */
+  /** Deletions and evictions run one at a time, chained on this promise. It resolves when the last one has ended. */
   #pruning: Promise<void> = Promise.resolve();
   #cancelRetry = (): void => {};
   #isStopped = false;
@@ -320,6 +322,7 @@ export class DataBlobKeeper {
   #bytesAbove(share: number): number {
     if (this.#spaceBytes === undefined) return 0;
     const { maxLocalBytes = Number.POSITIVE_INFINITY, hasTiering } = this.#options;
+    // With tiering, cap the space so that the fraction `evictAbove` of it is at most `maxLocalBytes`.
     const spaceBytes = hasTiering() ? Math.min(this.#spaceBytes, maxLocalBytes / SHARE.evictAbove) : this.#spaceBytes;
     return this.files.dataBlobs.reduce((sum, { size }) => sum + size, -Math.floor(share * spaceBytes));
   }
@@ -328,8 +331,8 @@ export class DataBlobKeeper {
     let bytes = this.#bytesAbove(SHARE.evictDownTo);
     for (const id of ids) {
       if (bytes <= 0 || !this.#mayEvict) return;
-      // Evict a data blob only if this disk's own log says that it is cold, and its own catalog lists it. A tool that
-      // reads this disk alone can then tell which data blobs are absent, and why.
+      // Evict a data blob only if this disk's own log says that it is cold, and the catalog saved on this disk lists it
+      // as live. A tool that reads this disk alone can then tell which data blobs are absent, and why.
       if (!this.isCold(id) || id > this.#options.loggedColdThrough() || !this.files.catalog.live.includes(id)) continue;
       bytes -= (this.files.find(id)?.blocks ?? 0) * BLOB_BLOCK_BYTES;
       await this.files.remove(id);

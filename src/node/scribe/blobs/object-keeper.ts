@@ -37,9 +37,9 @@ export class ObjectKeeper {
   /**
    * Stores an object. Rejects like `ObjectStore.store`, and also with SNAPSHOT_REFUSED and OVERLOADED.
    *
-   * `known` is given when the object is copied from another scribe. It holds the object's size, and the last log index
-   * that the object covers. Such an object is refused immediately if the disk has no room. When making room for it,
-   * the scribe keeps all snapshots with a higher index.
+   * @param known Given when the object is copied from another scribe, so that its size (`bytes`) is known in advance.
+   *   Such an object is refused immediately if the disk has no room. `covers` is the last log index of a snapshot that
+   *   is new to this scribe, and otherwise 0. To make room, only unverified snapshots up to that index are dropped.
    */
   async store(
     kind: ObjectKind,
@@ -58,7 +58,8 @@ export class ObjectKeeper {
       throw new ScriptoriumError('OVERLOADED', `this scribe is already receiving ${MAX_UPLOADS} objects`);
     if (!hasSpaceFor(known?.bytes ?? labels.newest?.bytes ?? 0)) {
       makeSpace();
-      // An upload's size is only guessed from the last snapshot. Accept the upload, since the state may have shrunk.
+      // The size of a worker's upload is only a guess, taken from the newest snapshot. So do not refuse the upload: the
+      // state may have shrunk since.
       if (known !== undefined)
         throw new ScriptoriumError('NO_SPACE', `this disk has no room for ${known.bytes} more bytes`);
     }

@@ -59,9 +59,9 @@ export class RangeReads {
   }
 
   /**
-   * Waits for requested out-of-line values that `BulkScanner` may not have reached yet. Such a value becomes readable
-   * only when the scanner has found it in the committed log. A reader can learn of the commit before this scribe does,
-   * and must not get the answer that the value does not exist.
+   * Waits until the out-of-line values in `ranges` are readable. Such a value becomes readable only when `BulkScanner`,
+   * which follows this scribe's committed log, has reached it. A reader may learn of the commit earlier, and ask for
+   * the value. Without the wait, that reader would be told that the value does not exist.
    */
   async #awaitOutOfLineValues(ranges: readonly BlockRange[]): Promise<void> {
     const scanner = this.#scanner;

@@ -36,14 +36,14 @@ import { RepairRounds } from './repair-rounds.ts';
 
 const SCRUB_BYTES_PER_MILLI = (8 * 1024 * 1024) / 1000;
 /**
- * After each pass, the scrubber pauses for the minimum plus 100 times the duration of the pass, but never for longer
- * than the maximum.
+ * A pass of the scrubber reads every blob once. The pause after a pass is the minimum plus 100 times the duration of
+ * the pass, but at most the maximum.
  */
 const MIN_SCRUB_PAUSE_MILLIS = 2000;
 const MAX_SCRUB_PAUSE_MILLIS = 6 * 3600_000;
 /**
- * When the pause is computed, the duration of the pass is capped at this much per read, plus the time that the rate
- * limit requires. Otherwise one stall of the disk, multiplied by 100, would postpone the next pass for minutes.
+ * Caps the duration of a pass, as used to compute the pause. Each read counts for at most this long on average, plus
+ * its share of the rate limit. Otherwise one stall of the disk, times 100, would postpone the next pass for minutes.
  */
 const MAX_SCRUB_STEP_MILLIS = 50;
 /** A round stops fetching data blobs after this time, so that the next round can fetch an urgently needed snapshot. */
@@ -52,7 +52,10 @@ const ROUND_MILLIS = 5000;
 /** The last log index that a verified snapshot covers; 0 for a bundle. */
 const indexOf = ({ verified }: ListedObject): number => verified?.snapshot.id.index ?? 0;
 
-/** True if `error` means that no scribe has a readable copy. After a wrong hash, another copy may still be good. */
+/**
+ * True if `error` means that no scribe has a readable copy of a blob. `WrongHash` does not mean that: the content that
+ * was read is wrong, but another copy may still be good.
+ */
 const isLost = (error: unknown): boolean => isCorrupt(error) && !(error instanceof WrongHash);
 
 export interface RepairOptions extends Pick<ObjectKeeperOptions, 'takes'> {
@@ -61,7 +64,7 @@ export interface RepairOptions extends Pick<ObjectKeeperOptions, 'takes'> {
   readonly alarms: Alarms;
   /** The addresses of the other scribes; null while this scribe's membership state forbids it to store anything. */
   peers(): readonly string[] | null;
-  /** The number of other scribes that must answer. Together with this scribe, that many overlap with every quorum. */
+  /** How many other scribes must answer, so that they and this scribe include at least one member of every quorum. */
   enough(): number;
   /**
    * True while this scribe is catching up to become a voter. It then fetches without a rate limit, because it might
@@ -91,9 +94,9 @@ export class BlobRepair {
   missingDataBlobs: readonly Pick<FoundDataBlob, 'id' | 'size'>[] = [];
   readonly repaired = { objects: 0, dataBlobs: 0 };
   /**
-   * True if the last round fetched all objects and data blobs that were available, and at most one data blob was
-   * absent. After a longer round, the other scribes could be far ahead again. A joining scribe does not become a voter
-   * until this is true.
+   * True if the last round fetched all objects and data blobs that were available, and had little to do: at most one
+   * data blob was absent. A round with more to do takes so long that the other scribes could be far ahead again by its
+   * end. A joining scribe does not become a voter until this is true.
    */
   hasCaughtUp = false;
   readonly #store: RepairParts;
@@ -116,7 +119,10 @@ export class BlobRepair {
     this.#cancelScrub();
   }
 
-  /** True if this scribe needs the data blob, and its copy is absent or incomplete. A damaged copy does not count. */
+  /**
+   * True if this scribe needs the data blob, and its copy is absent or incomplete. False if the copy is damaged, or if
+   * the assembler is about to build it.
+   */
   isShortOf({ id, size }: Pick<FoundDataBlob, 'id' | 'size'>): boolean {
     const { files, dataBlobs, assembler } = this.#store;
     const copy = files.find(id);
@@ -151,8 +157,8 @@ export class BlobRepair {
     const failures = errors.filter((error) => codeOf(error) !== 'RANGE_GONE');
     const answered = Math.min(answers.length, described.answers.length);
     this.hasCaughtUp = 2 * answered >= links.length && hasDataBlobs && failures.every(isLost);
-    // Delete files with damaged metadata only when they cannot be needed: all scribes have answered, and no blob is
-    // missing here.
+    // If the metadata of a file is damaged, the scribe cannot tell what the file holds. Delete such files only when
+    // they cannot be needed: all scribes have answered, and no blob is missing here.
     if (answered > 0 && answered === links.length && hasDataBlobs && errors.length === 0 && !this.#isStartMissing) {
       for (const id of labels.unknown) labels.drop(id);
       files.kept.forgetUnknown();
@@ -186,8 +192,9 @@ export class BlobRepair {
   }
 
   /**
-   * Fetches one object. For a snapshot that is new to this scribe, `covers` is the snapshot's last log index; otherwise
-   * it is 0. While the local log ends before `covers`, the rate limit is lifted so that the scribe can catch up.
+   * Fetches one object.
+   * @param covers For a snapshot that is new to this scribe, the last log index that it covers; otherwise 0. While the
+   * local log ends before that index, the fetch has no rate limit, so that the scribe can catch up.
    */
   async #fetchObject(
     holders: readonly BlobHolder[],
@@ -228,16 +235,17 @@ export class BlobRepair {
       })),
       dataBlobs.catalog,
     );
-    // A data blob is assembled from entries of the log, so fetch it only if the scanner has already passed those
-    // entries. A joining scribe also fetches the data blobs from before the newest snapshot, because it may never
-    // receive that part of the log.
+    // This scribe normally builds a data blob from its own log, when the scanner (bulk-scanner.ts) reaches the entries
+    // with the content. So a fetch is due only once the scanner has passed those entries. A joining scribe may never
+    // receive the entries that the newest snapshot covers, so it also fetches the data blobs that began in them. (The
+    // id of a data blob is the index of the entry that opened it.)
     const due = found.filter(
       ({ id, lastIndex }) => lastIndex <= scanner.scanned || (options.isJoining() && id <= covered),
     );
     const elsewhere = new Set(found.map(({ id }) => id));
-    // Look for data blobs that no other scribe has. A catalog takes effect only when the archive has reached its index,
-    // but use the newest received catalog anyway. A lost data blob stalls the archive, so the catalog that lists it
-    // might never take effect.
+    // Look for needed data blobs that no other scribe has. Take the needed ids from the newest received catalog, even
+    // if it has not taken effect yet. A catalog takes effect only when the archive has reached the catalog's index. But
+    // a lost data blob stalls the archive, so the catalog that would reveal the loss might never take effect.
     const { live, open } = dataBlobs.receivedCatalog;
     const nowhere = [
       ...live.filter((id) => !open.includes(id)).map((id) => ({ id, size: 0 })),
@@ -254,8 +262,8 @@ export class BlobRepair {
     this.hasCaughtUp &&= isLittle;
     let spentMillis = 0;
     let { spareBytes } = dataBlobs;
-    // First fetch the needed data blobs. Then, while there is room, fetch the cold data blobs that are absent here,
-    // starting from the end of the list.
+    // First fetch the needed data blobs. Then, while there is room, take back the cold data blobs that are absent here,
+    // newest first.
     for (const dataBlob of [...due.filter(isWanted), ...due.filter(({ id }) => !dataBlobs.wants(id)).reverse()]) {
       this.rounds.signal.throwIfAborted();
       const comesBack =
@@ -276,8 +284,8 @@ export class BlobRepair {
   }
 
   /**
-   * Fetches one data blob. If some of its blocks are lost on all scribes, the remaining blocks are still stored. The
-   * exception is a local copy that is already damaged, which is replaced only by a complete copy.
+   * Fetches one data blob. Some of its blocks may be lost on all scribes. The other blocks are then still stored,
+   * unless this scribe already has a damaged copy. A damaged copy is replaced only by a complete one.
    */
   async #fetchDataBlob({ id, size, sources }: FoundDataBlob): Promise<void> {
     const { files, dataBlobs, options } = this.#store;

@@ -5,13 +5,14 @@
  *
  * A blob reaches the disk in one of four ways:
  * - A worker uploads it (service.ts).
- * - Its bytes arrive in the log as out-of-line values, and stay in the journal's segments (bulk-scanner.ts).
+ * - Its bytes arrive in the log as out-of-line values. They are not copied: the journal segments that hold them become
+ *   "kept segments", which stay on disk after the log has dropped their entries (bulk-scanner.ts).
  * - The log has a plan for building it from bytes that are already on this disk (assembler.ts).
  * - The scribe finds it missing or damaged, and fetches it from another scribe (repair.ts).
  *
  * object-keeper.ts and data-blob-keeper.ts decide which blobs are accepted, and the latter deletes unneeded data blobs.
  * range-reads.ts serves reads, and read-token-keys.ts authorizes the reads of clients. This file connects the parts and
- * reports their status. It also compacts the kept segments whose content is mostly no longer needed.
+ * reports their status. It also compacts kept segments, once most of their content is no longer needed.
  */
 
 import { FAILING_COMPACTION, FAILING_JOB, FAILING_REPAIR, NOTABLE_MILLIS } from '../../../base/alarms/kinds.ts';
@@ -34,7 +35,7 @@ import { RangeReads } from './range-reads.ts';
 import { ReadTokenKeys } from './read-token-keys.ts';
 import { BlobRepair, type RepairOptions } from './repair.ts';
 
-/** How often to look for segments to compact. Polling is needed, as the journal releases segments without notice. */
+/** How often to look for segments to compact. The journal reports no event when the log stops needing a segment. */
 const COMPACTION_MILLIS = 1000;
 /** A status lists at most this many damaged objects, and as many missing objects. */
 const MAX_LISTED = 16;
@@ -77,9 +78,9 @@ export class BlobStore {
     this.files = files;
     this.labels = labels;
     this.objects = new ObjectKeeper({ ...options, checkMember });
-    // A plan that has not been carried out yet may copy from data blobs that a later catalog declares dead. The keeper
-    // applies a catalog only when `reached()` is at least the catalog's index. So to delay the deletion, `reached()`
-    // stops at the entry before the oldest such plan.
+    // A plan that has not been carried out yet may copy from data blobs that a later catalog declares dead. Those data
+    // blobs must not be deleted before the plan has run. The keeper deletes the dead data blobs of a catalog only once
+    // `reached()` is at least the catalog's index. So keep `reached()` below the index of the oldest waiting plan.
     const reached = (): number => Math.min(options.reached(), this.assembler.oldestPlan - 1);
     this.dataBlobs = new DataBlobKeeper({ ...options, files, checkMember, reached });
     this.assembler = new DataBlobAssembler(this.dataBlobs, (...wanted) => entries.readBytes(...wanted), this.missed);
@@ -169,7 +170,8 @@ export class BlobStore {
   }
 
   /**
-   * Retries the scanner's `keep` if its last call failed, and then compacts. The second step runs even if the first one
+   * Runs two steps. The first saves the positions of the out-of-line values in the journal's segments, if the scanner's
+   * last attempt to save them has failed. The second compacts the kept segments. Compaction runs even if the first step
    * fails, because either step may free the disk space that the other needs.
    */
   async #keepAndCompact(): Promise<void> {
@@ -182,8 +184,9 @@ export class BlobStore {
   }
 
   /**
-   * Frees the kept segments that are mostly dead, by copying their live data blobs into separate files. A segment is
-   * skipped if one of its data blobs is incomplete or damaged: repair will write a separate file for that data blob.
+   * Frees the kept segments whose content is mostly no longer needed, by copying the data blobs that are still needed
+   * into files of their own. A segment is skipped if one of its data blobs is incomplete or damaged, because the repair
+   * of that data blob will give it a file of its own.
    */
   async #compact(): Promise<void> {
     const { files, repair } = this;

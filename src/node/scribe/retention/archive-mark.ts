@@ -28,7 +28,7 @@ export class ArchiveMark implements Unarchived {
     return this.#report?.url === archive.url ? this.#report.index : 0;
   }
 
-  /** Records the leader's report, even if its index is lower than before: the archive may have lost objects. */
+  /** Stores the leader's report. Its index may be lower than in the last report, if the archive has lost objects. */
   hear(report: ArchiveReport): void {
     this.#report = report;
   }

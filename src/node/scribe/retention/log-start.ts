@@ -1,12 +1,14 @@
 /**
  * Keeps a scribe's disk from filling up. It has two jobs:
- * - It drops old log entries and old snapshots, as plan.ts decides. An entry is dropped only if an intact,
- *   verified snapshot on the same disk covers it (R24), and only after an attempt to preserve its out-of-line value.
- * - It reserves space for the next snapshot. Entries can be dropped only after a snapshot is stored, so without the
- *   reserve, a disk that the log had filled could never be freed. While the space cannot be reserved, commands wait.
+ * - It drops old log entries and old snapshots, as plan.ts decides. This is called retention. An entry is dropped only
+ *   if an intact, verified snapshot on the same disk covers it (R24). If the entry has an out-of-line value, the scribe
+ *   first tries to preserve that value.
+ * - It holds space for the next snapshot in a reserve file ("the reserve"). Entries can be dropped only after a
+ *   snapshot is stored, so without the reserve, a disk that the log had filled could never be freed. While the space
+ *   cannot be reserved, commands wait.
  *
- * log.ts calls `moveUp` whenever the snapshots or the free space change, and `durable` as the log grows. Constants
- * whose names end in `_SEGMENTS` are sizes, as fractions of one segment of the journal.
+ * `moveUp` does both jobs once. log.ts calls it whenever the snapshots or the free space change, and calls `durable` as
+ * the log grows. Constants whose names end in `_SEGMENTS` are sizes, as fractions of one segment of the journal.
  */
 import type { Clock } from '../../../base/clock.ts';
 import { assert } from '../../../core/assert.ts';
@@ -52,13 +54,14 @@ interface Kept extends KeptSnapshot {
 }
 
 /**
- * The minimum space that is set aside in each of two places. In the reserve file, it is for a small snapshot. In the
- * journal, it is for the first entry of a new leader and for membership changes.
+ * The minimum size of the reserve, and also of the journal's headroom, the space that commands must leave free there.
+ * The reserve needs this much for a small snapshot. The headroom is for the first entry of a new leader and for
+ * membership changes.
  */
 const MIN_HEADROOM_SEGMENTS = 1 / 16;
 /**
- * A log smaller than this is not worth a snapshot, and may grow even if there is no room for a snapshot. Otherwise a
- * nearly full disk would also block the commands that delete data.
+ * A log smaller than this is not worth a snapshot. It needs only the minimum reserve, so it may grow even if there is
+ * no room for a snapshot. Otherwise a nearly full disk would also block the commands that delete data.
  */
 const MIN_LOG_SEGMENTS = 1 / 8;
 /** The expected size of the next snapshot is `snapshotBytes + GROWTH * logBytes`; see `DiskFacts`. */
@@ -95,8 +98,8 @@ export const wantsSnapshot = (disk: DiskFacts): boolean =>
   disk.logBytes >= Math.max(MIN_LOG_SEGMENTS * disk.segmentBytes, disk.isFull ? 0 : disk.snapshotBytes / 2);
 
 /**
- * Returns how many bytes to reserve for the next snapshot. While the disk has plenty of room, the reserve is at most
- * one segment, and only guards against other programs that fill the disk.
+ * Returns how many bytes to reserve for the next snapshot. On a nearly full disk, that is the snapshot's expected size.
+ * While the disk has plenty of room, it is at most one segment, as a guard against other programs that fill the disk.
  */
 export function snapshotReserveOf({ freeBytes, segmentBytes, snapshotBytes, logBytes }: DiskFacts): number {
   const stepBytes = MIN_HEADROOM_SEGMENTS * segmentBytes;
@@ -105,7 +108,10 @@ export function snapshotReserveOf({ freeBytes, segmentBytes, snapshotBytes, logB
   return freeBytes > 2 * expectedBytes + 16 * segmentBytes ? Math.min(expectedBytes, segmentBytes) : expectedBytes;
 }
 
-/** Returns the space that data blobs must leave free, so that the log can grow by a segment before `isShortOfSpace`. */
+/**
+ * Returns the space that data blobs must leave free; this is not the size of the reserve file. It is one segment more
+ * than the threshold of `isShortOfSpace`, so that the log has room to grow.
+ */
 const reserveOf = ({ segmentBytes, snapshotBytes, logBytes }: DiskFacts): number =>
   snapshotBytes + logBytes + 2 * segmentBytes;
 
@@ -127,12 +133,15 @@ export class LogStart {
   #durableWriteSequence = 0;
   /** True while `#hasKept` is preserving out-of-line values in the background. */
   #isKeeping = false;
-  /** The snapshot whose out-of-line values `#hasKept` has just preserved. Non-null only during the next `moveUp`. */
+  /**
+   * Set only during the `moveUp` that `#hasKept` runs after its attempt to preserve out-of-line values. It names the
+   * snapshot up to which it tried, so that this `moveUp` does not start the same attempt again.
+   */
   #keptFor: Kept | null = null;
   #isReserving = false;
   /** True if the last attempt to resize the reserve failed for lack of space. */
   #isReserveShort = false;
-  /** The log's size counter (`LogSizes.position`) and the time, when `moveUp` last ran. */
+  /** The log's size counter (`LogSizes.position`) when `moveUp` last ran. `#plannedMillis` is the time of that run. */
   #plannedAt = 0;
   #plannedMillis = 0;
   /** The log's size counter when growth last triggered a measurement of the free space. */
@@ -167,7 +176,10 @@ export class LogStart {
     return disk.freeBytes - reserveOf(disk);
   }
 
-  /** Runs `moveUp` if it is due. Call this when records have become durable, with the last one's number if known. */
+  /**
+   * Runs `moveUp` if it is due. Call this when journal records have become durable. Pass the write sequence number of
+   * the last such record, if it is known.
+   */
   durable(writeSequence = 0): void {
     this.#durableWriteSequence = Math.max(this.#durableWriteSequence, writeSequence);
     const { position } = this.#parts.log.sizes;
@@ -192,8 +204,8 @@ export class LogStart {
     const disk = this.#disk();
     this.#reserve(disk);
     const before = this.#facts(disk);
-    // Even if the start does not move, pass the snapshot at the current start to the core, which takes its
-    // configuration from that snapshot. The core may not have it yet, if the snapshot was lost and then stored again.
+    // If the start does not move, choose the snapshot at the current start, because the core takes its configuration
+    // from that snapshot. The core may still lack the snapshot if it was lost and then stored again.
     const start =
       nextStart(before) ?? before.snapshots.findLast(({ isWhole, index }) => isWhole && index === before.logStart);
     if (
@@ -222,8 +234,8 @@ export class LogStart {
   }
 
   /**
-   * Returns true if the log up to `start` can be dropped without losing out-of-line values. Otherwise it begins to
-   * preserve them (`BulkScanner.keep`), returns false, and runs `moveUp` again afterwards.
+   * Returns true if the log up to `start` can be dropped without losing out-of-line values. Otherwise returns false,
+   * and preserves those values in the background (`BulkScanner.keep`). When that has ended, `moveUp` runs again.
    *
    * If preserving fails for lack of space, the entries are dropped anyway. That is safe, because a snapshot counts as
    * verified only after a quorum of scribes has preserved the out-of-line values up to that snapshot.
@@ -254,7 +266,7 @@ export class LogStart {
 
   /**
    * Resizes the reserve for the next snapshot. While the reserve cannot grow enough, the journal's headroom is raised
-   * to two segments. On a nearly full disk, that makes new commands wait.
+   * to two segments. Commands must leave the headroom free, so on a nearly full disk they wait.
    */
   #reserve(disk: DiskFacts): void {
     const { log, store, budget, blobs } = this.#parts;

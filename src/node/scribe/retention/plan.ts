@@ -1,11 +1,13 @@
 /**
  * The retention policy of a scribe, as pure functions: where the log should start, and which snapshots to keep.
- * log-start.ts carries out the decisions. A log always starts at index 0, or right after a verified, undamaged
- * ("whole") snapshot on the same disk. Moving the start to a newer snapshot drops the entries that the snapshot covers.
+ * log-start.ts carries out the decisions. A snapshot is called "whole" if it is verified and undamaged. A log always
+ * starts at index 0, or right after a whole snapshot on the same disk. Moving the start to a newer snapshot drops the
+ * entries that this snapshot covers.
  *
  * Old entries ("history") are still useful to the archive and to readers that lag. So the start stays at an older
  * snapshot until the configured retention has passed, the archive has the entries, and no reader holds them (holds.ts).
- * Each of these reasons has a size limit, and all are ignored when the disk is short of space.
+ * None of these three waits lets the log grow without bound: each ends at some size of the log. All three are skipped
+ * when the disk is short of space.
  */
 
 import { assert } from '../../../core/assert.ts';
@@ -13,9 +15,10 @@ import type { Index } from '../../../core/types.ts';
 import type { Retention } from '../../../wire/objects.ts';
 
 /**
- * A slow reader can delay moving the log's start to a snapshot, but only until the log after that snapshot has the size
- * `max(HOLD_FACTOR * retention.bytes, HOLD_SHARE * snapshot.bytes)`. The second term matters for a large state: the log
- * grows by about the state's size between two snapshots, which can be far more than the retention.
+ * These two factors limit how long a slow reader can keep the log's start from moving to a snapshot. The reader's hold
+ * is ignored once the log after that snapshot has `max(HOLD_FACTOR * retention.bytes, HOLD_SHARE * snapshot.bytes)`
+ * bytes. HOLD_SHARE matters for a large state: the log grows by about the state's size between two snapshots, which can
+ * be far more than `retention.bytes`.
  */
 const HOLD_FACTOR = 3;
 const HOLD_SHARE = 3 / 4;
@@ -28,7 +31,10 @@ export interface KeptSnapshot {
   readonly index: Index;
   readonly bytes: number;
   readonly isWhole: boolean;
-  /** The entries before the snapshot are kept until `logBytes` or `ageMillis` reaches its limit in this setting. */
+  /**
+   * How long the entries that the snapshot covers are kept: until `logBytes` reaches `retention.bytes`, or `ageMillis`
+   * reaches `retention.millis`.
+   */
   readonly retention: Retention;
   /** Time since the snapshot was verified, or since the scribe started, whichever is shorter. */
   readonly ageMillis: number;
@@ -53,15 +59,16 @@ export interface RetentionFacts<Kept extends KeptSnapshot> extends Unarchived {
   /** Oldest first. */
   readonly snapshots: readonly Kept[];
   /**
-   * For each reader, the index after which it still needs the log. For a reader of a snapshot, the snapshot's index.
+   * For each reader, the index after which it still needs the log. A reader of a snapshot needs the log after that
+   * snapshot, so it is listed with the snapshot's index.
    */
   readonly holds: readonly Index[];
   /** The first entry that the disk cannot read; infinite if there is none. */
   readonly firstDamaged: Index;
   readonly isShortOfSpace: boolean;
   /**
-   * True if the disk may have no room for the next data blobs. Old entries are then still kept for the archive, but no
-   * longer for readers.
+   * True if the disk may have no room for the next data blobs. Old entries are then kept only for the archive. The
+   * configured retention and the readers' holds no longer count.
    */
   readonly crowdsOutDataBlobs?: boolean;
 }
@@ -80,8 +87,8 @@ export function nextStart<Kept extends KeptSnapshot>(facts: RetentionFacts<Kept>
     if (isHeld) return logBytes >= Math.max(HOLD_FACTOR * retention.bytes, HOLD_SHARE * bytes);
     return logBytes >= retention.bytes || ageMillis >= retention.millis;
   };
-  // If old entries or the snapshot at the log's start are damaged, move the start past the damage immediately. Waiting
-  // for a repair may be useless, because the other scribes drop their old entries too.
+  // If old entries or the snapshot at the log's start are damaged, move the start past the damage immediately. A repair
+  // needs another scribe's copy, and waiting for one may be useless, because the other scribes drop old entries too.
   const isStartSound = logStart === 0 || snapshots.some(({ index, isWhole }) => isWhole && index === logStart);
   const sound = later.find(({ index }) => !isStartSound || index >= firstDamaged);
   return later.findLast((snapshot) => snapshot === sound || isDue(snapshot)) ?? null;
@@ -91,9 +98,10 @@ const isOldestFirst = (snapshots: readonly KeptSnapshot[]): boolean =>
   snapshots.every(({ index }, position) => position === 0 || snapshots[position - 1]!.index <= index);
 
 /**
- * Returns the snapshots to drop. The following are kept: the snapshot at the start of the log, the next snapshot after
- * it, the newest, and those that are being read. A damaged snapshot in one of these roles is kept unless there is a
- * whole snapshot with the same index, because it may still be repaired.
+ * Returns the snapshots to drop. The following are kept: the snapshot at the start of the log, the next whole snapshot
+ * after it, the newest whole snapshot, the newest snapshot, and those that are being read. The snapshot at the start
+ * and the newest one are kept even if they are damaged, because they may still be repaired. But if a whole snapshot has
+ * the same index, it is kept instead.
  */
 export function snapshotsToDrop<Kept extends KeptSnapshot>(facts: RetentionFacts<Kept>): readonly Kept[] {
   const { logStart, snapshots, holds, isShortOfSpace } = facts;

@@ -3,7 +3,10 @@
  * code of the state machine. A skip order leaves out a poison entry, a command that kills the state machine (R33).
  *
  * On the leader, this file appends such orders and reports their outcome. On every worker, it carries out committed
- * skip orders. A leader that has stopped before a poison entry repeatedly tries to transfer its leadership.
+ * skip orders.
+ *
+ * A worker is *stuck* when it has stopped applying entries before a poison entry (poison-entries.ts). A stuck leader
+ * still commits entries, so it can append the skip order. Meanwhile it repeatedly tries to transfer its leadership.
  */
 import type { Clock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -18,7 +21,7 @@ import type { PoisonEntries } from './poison-entries.ts';
 
 /** How long a worker delays its restart after a skip order, so that its reply to the operator is sent first. */
 const ANSWER_MILLIS = 100;
-/** A leader that is stuck before a poison entry tries to transfer its leadership every this many election timeouts. */
+/** The time between two attempts of a stuck leader to transfer its leadership, in election timeouts. */
 const TIMEOUTS_BETWEEN_OFFERS = 2;
 
 interface AdminCommandsOptions {
@@ -45,7 +48,7 @@ export class AdminCommands implements DriverObserver {
 
   /**
    * Orders all workers to skip a log entry. Resolves when the order is committed. Rejects with CHANGE_REFUSED if this
-   * worker has not stopped before that entry. Rejects with NOT_LEADER if this worker does not lead.
+   * worker is not stuck before that entry. Rejects with NOT_LEADER if this worker does not lead.
    */
   skip(index: Index): Promise<void> {
     const driver = this.#driver;
@@ -119,8 +122,10 @@ export class AdminCommands implements DriverObserver {
   }
 
   /**
-   * Carries out the skip order at log index `order`, which skips the entry at `index`. If the state machine has already
-   * received the skipped entry, or has stopped before it, the worker restarts to rebuild its state without that entry.
+   * Carries out a skip order. If the state machine has already received the skipped entry, or the worker is stuck at or
+   * beyond that entry, the worker restarts to rebuild its state without it.
+   * @param index The log index of the entry to skip.
+   * @param order The log index of the skip order itself.
    */
   #obeySkip(index: Index, order: Index): void {
     const { poison, clock, restart } = this.#options;

@@ -19,7 +19,7 @@ import { baseAfter } from './snapshot-base.ts';
 
 /** Maximum size in bytes of the log entries in one `apply` call. A larger batch gets a call of its own. */
 const RUN_BYTES = 512 * 1024;
-/** Maximum number of batches in one `apply` call whose results are wanted. Results can use much memory. */
+/** One `apply` call has at most this many batches for whose results a caller waits. Results can use much memory. */
 const MAX_WANTED = 2;
 /**
  * Maximum number of unfinished `apply` calls. The same limit applies separately to `read` calls. With two, the thread
@@ -33,7 +33,10 @@ const SWEEP_MILLIS = 100;
 /** Number of answered queries that are remembered. They are run again to test snapshots and new code. */
 const RECENT_QUERIES = 16;
 
-/** A query that never reaches the state machine. It is answered as soon as the log index that it needs is applied. */
+/**
+ * A query for callers that only wait until a log index is applied. It is answered as soon as that has happened, and
+ * never reaches the state machine.
+ */
 export const BARRIER = new Uint8Array(0);
 
 /** The thread that runs the state machine; see `MachineHost`. The simulator has its own version, in virtual time. */
@@ -53,7 +56,10 @@ export interface LiveState {
 
 /** Receives the answer to one query. */
 export interface Reader {
-  /** True if the answer may depend on more than the state. Such a query is not used to verify snapshots. */
+  /**
+   * True if the answer may depend on more than the state, so that two equal states may answer differently. Such a query
+   * is left out of `recentQueries`, which are run again to verify snapshots.
+   */
   readonly isHint?: boolean;
   resolve(answer: Uint8Array): void;
   reject(error: unknown): void;
@@ -71,7 +77,7 @@ interface Query {
 export interface ApplierHandlers {
   /** True if a caller waits for the results of `batch`, which is about to be applied. */
   wantsResults(batch: Batch): boolean;
-  /** Called when `batches` are applied. `results[i]` belongs to `batches[i]`; null if no caller waits for it. */
+  /** Called when `batches` are applied. `results[i]` has the results of `batches[i]`, or null if no caller waits. */
   applied(batches: readonly Batch[], results: readonly (Uint8Array | null)[]): void;
   /** Called when the state machine's thread has died. Its state is lost and must be rebuilt from the log. */
   failed(error: unknown): void;
@@ -92,7 +98,7 @@ export class Applier {
   /** Index of the last code upgrade that the state machine has carried out; 0 if there was none. */
   #upgradedAt: Index = 0;
   #queries: Query[] = [];
-  /** Number of unfinished `read` calls. They are limited separately from `#runs`, so that they never delay entries. */
+  /** Number of unfinished `read` calls. They are counted apart from `#runs`, so that they never block an `apply`. */
   #queryRuns = 0;
   readonly #recentQueries: Uint8Array[] = [];
   #answered = 0;
@@ -107,7 +113,7 @@ export class Applier {
   #stopped: { readonly error: unknown } | null = null;
   #whyDiscarded: ScriptoriumError | null = null;
 
-  /** `applied`: index of the last entry that the state machine has applied already, as part of a snapshot. */
+  /** @param applied - The last entry that the state already includes, because it was restored from a snapshot. */
   constructor(host: ApplyTarget, clock: Clock, applied: Index, poison: PoisonEntries, handlers: ApplierHandlers) {
     this.#applied = applied;
     this.#handed = applied;
@@ -272,8 +278,8 @@ export class Applier {
       (error: unknown) => {
         if (this.#stopped !== null) return;
         // If the new code is missing, this worker must not skip the upgrade on its own, because other workers may have
-        // upgraded and answered clients. It stops applying before the upgrade, but keeps reading the log, because a
-        // later entry may order all workers to skip the upgrade.
+        // upgraded and answered clients. So the worker applies entries only up to the one before the upgrade. It keeps
+        // reading the log, because a later entry may order all workers to skip the upgrade.
         if (isScriptoriumError(error) && error.code === 'CODE_MISSING') {
           this.#poison.stopBefore(index, error.message, false);
           this.#handlers.failed(new ScriptoriumError('STATE_MACHINE_FAILED', error.message, { cause: error }));
@@ -288,7 +294,8 @@ export class Applier {
     assert(this.#runs < MAX_RUNS, 'the number of unfinished runs is bounded');
     assert(batches.length > 0 && batches.length === runnable.length, 'a run has batches, and passes on all of them');
     const { firstIndex } = batches[0] as Batch;
-    // `#mustUpgradeCode` sets `#handed` to the upgrade's entry before a run applies it, so the two may be equal.
+    // `#mustUpgradeCode` sets `#handed` to the upgrade's index before a run applies that entry. In that case,
+    // `firstIndex` equals `#handed`.
     assert(
       firstIndex > this.#handed || (firstIndex === this.#handed && firstIndex === this.#upgradedAt),
       'the state machine gets each entry once, in log order',

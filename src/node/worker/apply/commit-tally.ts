@@ -1,14 +1,14 @@
 /**
  * Keeps statistics on the batches that were committed since the worker's driver started. The worker uses them to decide
- * when a snapshot is due, and which data blobs may still grow. Synthetic load counts towards the size of the log, but
- * does not count as a change of the state.
+ * when a snapshot is due, and which data blobs may still grow. A benchmark's synthetic batches count towards the size
+ * of the log, but do not count as a change of the state.
  */
 import { assert } from '../../../core/assert.ts';
 import { type Batch, type EntryId, type Index, lastIndex } from '../../../core/types.ts';
 
 /**
- * How many recent data blobs are tracked. `dataBlobsOpenAfter` is called with the index of a new catalog (the list of
- * live data blobs), and fewer than this many data blobs are opened after that index.
+ * How many recent data blobs `dataBlobsOpenAfter` knows of. It is used only to check a new catalog (the list of the
+ * data blobs that are still needed). Such a catalog's index is recent, so older data blobs do not matter.
  */
 const REMEMBERED_DATA_BLOBS = 64;
 
@@ -50,7 +50,8 @@ export class CommitTally {
     this.bytes += bytes.length;
     if (batch.place === undefined) this.replayBytes += bytes.length;
     if (kind === 'command') this.commandBytes += bytes.length;
-    // A no-op counts as a change, because it closes the open data blob.
+    // Every batch may change the state, except configurations and synthetic batches that are not marks. Even a no-op
+    // counts, because it closes the open data blob.
     if ((kind !== 'synthetic' && kind !== 'configuration') || batch.note?.kind === 'mark')
       this.lastChange = lastIndex(batch);
     if (kind === 'outOfLineValue' || kind === 'noop') this.#openDataBlob = batch.place?.dataBlob ?? 0;

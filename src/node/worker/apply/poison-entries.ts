@@ -3,8 +3,12 @@
  * applying before that entry. The worker can still lead and commit, so an operator can order all workers to skip the
  * entry (R33).
  *
- * A worker stops in the same way before a state hash that its own state does not match, and before a code upgrade whose
- * code it does not have. A worker keeps one `PoisonEntries` across all restarts of its state machine.
+ * This file also tracks two other reasons to stop before an entry:
+ *
+ * - The entry is a state hash that the worker's own state does not match. The state has then "diverged".
+ * - The entry is a code upgrade whose code the worker does not have.
+ *
+ * A worker keeps one `PoisonEntries` across all restarts of its state machine.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -21,7 +25,10 @@ export class PoisonEntries {
   #divergedFrom: Index = 0;
   /** Maps the index of each skipped entry to the index of the entry that ordered the skip. */
   readonly #skippedBy = new Map<Index, Index>();
-  /** When a worker with an engine may next ask for a snapshot that repairs its state, on the monotonic clock. */
+  /**
+   * The earliest time, on the monotonic clock, at which a worker whose engine has diverged may again ask the leader for
+   * a snapshot to repair its state.
+   */
   nextRepairAt = Number.NEGATIVE_INFINITY;
 
   get skipped(): ReadonlySet<Index> {
@@ -62,8 +69,8 @@ export class PoisonEntries {
   }
 
   /**
-   * Returns true if the state hash in the entry `index` must be ignored. A state hash between a skipped entry and its
-   * skip order describes a state that still included the skipped entry.
+   * Returns true if the state hash in the entry `index` must be ignored. That is so if it lies between a skipped entry
+   * and the later entry that ordered the skip. Such a hash describes a state to which the skipped entry was applied.
    */
   voidsStateHash(index: Index): boolean {
     for (const [skipped, order] of this.#skippedBy) if (skipped <= index && index < order) return true;
@@ -71,9 +78,9 @@ export class PoisonEntries {
   }
 
   /**
-   * Returns true if restoring the snapshot at `index` may let this stopped worker continue. A snapshot that covers the
-   * entry before which it stopped always does. After a divergence, any snapshot newer than `#divergedFrom` may help,
-   * because any entry since `#divergedFrom` may have caused the divergence.
+   * Returns true if restoring the snapshot at `index` may let this stopped worker continue. A snapshot at or after
+   * `stuckAt` always does. If the state has diverged, any entry since the snapshot from which it was built may be the
+   * cause. So any newer snapshot may help, even one before `stuckAt`.
    */
   isHelpedBy(index: Index): boolean {
     return this.#stuckAt !== null && (this.#stuckAt <= index || (this.#isDiverged && this.#divergedFrom < index));
@@ -84,7 +91,11 @@ export class PoisonEntries {
     if (this.isHelpedBy(index)) this.#stuckAt = null;
   }
 
-  /** Records that the entry `order` orders a skip of the entry `index`. Returns false if it was already skipped. */
+  /**
+   * Records that the entry `index` is to be skipped. Returns false if it was already skipped.
+   *
+   * @param order - The index of the log entry that ordered the skip.
+   */
   skip(index: Index, order = index + 1): boolean {
     if (this.#skipped.has(index)) return false;
     this.#skipped.add(index);

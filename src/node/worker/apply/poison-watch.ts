@@ -16,8 +16,8 @@ import type { RunningWorker } from '../running-worker.ts';
 
 const POLL_MILLIS = 10_000;
 /**
- * A worker also stops if its state does not match a state hash in the log, and waits for a newer snapshot. It then
- * polls faster, because it may be the only worker left to serve clients.
+ * A worker also stops if it has diverged, that is, if its state does not match a state hash in the log. It then waits
+ * for a newer snapshot too, but polls faster, because it may be the only worker left to serve clients.
  */
 const DIVERGED_POLL_MILLIS = 500;
 
@@ -72,7 +72,8 @@ export class PoisonWatch {
     const scribes = await peers.scribes(members.memberAddresses);
     const newest = Math.max(0, ...scribes.map(({ status }) => status.snapshot?.index ?? 0));
     // After a state hash mismatch, even a snapshot from before `stuckAt` may help. Try each such snapshot only once: if
-    // it cannot be restored, the worker would otherwise restart forever.
+    // it cannot be restored, the worker would otherwise restart forever. `options.needs` is the index of the snapshot
+    // that the last restart asked for.
     const hasTried = newest < stuckAt && newest === options.needs;
     if (hasTried || !options.poison.isHelpedBy(newest)) return;
     const message = `this worker has stopped before entry ${stuckAt}, and a snapshot may get it past that entry`;

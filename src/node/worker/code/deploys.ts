@@ -1,11 +1,15 @@
 /**
  * Decides which code the cluster's state machine runs. The log is the authority: a code upgrade entry, also called an
  * order, makes all workers change their code at the same index. While this worker leads, this file:
- * - records the code's identity in the log before the first command, so that the log shows which code ran each command;
+ * - records the code's identity in the log before the first command, which is called naming the machine;
  * - deploys new code automatically once all workers have been restarted with it;
  * - carries out the steps of an operator's `scriptorium upgrade-code`;
  * - keeps the bundle of the running code stored on the scribes.
+ *
  * An automatic deploy upgrades only to code that has passed a dry run on a copy of the state (dry-run.ts).
+ *
+ * An operator's upgrade does not restart the workers, so an automatic deploy would bring back the code that they were
+ * started with. To prevent this, the operator's code upgrade lists that code in its `overrides`.
  */
 
 import { FAILING_JOB } from '../../../base/alarms/kinds.ts';
@@ -36,15 +40,18 @@ import {
 } from './dry-run.ts';
 
 const POLL_MILLIS = 500;
-/** All workers must want the same code in this many polls in a row. A new leader may not know all workers at first. */
+/**
+ * An automatic deploy waits until this many polls in a row have found that all workers were started with the same code.
+ * One poll is not enough, because a new leader may not know all workers at first.
+ */
 const AGREEING_POLLS = 3;
-/** Bounds of the pause after a failed deploy. The pause doubles each time, because a dry run copies the whole state. */
+/** Bounds of the pause after a failed deploy. The pause doubles each time, because each attempt copies the state. */
 const MIN_RETRY_MILLIS = 2000;
 const MAX_RETRY_MILLIS = 600_000;
 
 /**
- * Rethrows an error with the outcome `not-executed`. Use it for steps before the code upgrade is appended. The error's
- * original outcome describes that step, such as taking a snapshot, and not the upgrade.
+ * Rethrows an error with its outcome changed to `not-executed`. Use it for steps that precede the code upgrade, such as
+ * taking a snapshot. Whatever the outcome of such a step was, the upgrade itself was not executed.
  */
 function notOrdered(cause: unknown): never {
   throw isScriptoriumError(cause)
@@ -115,8 +122,9 @@ export class Deploys {
   }
 
   /**
-   * Carries out one step of an operator's deploy. The code upgrade lists, as `overrides`, the code that the workers
-   * were started with. Without that list, the automatic deploy would immediately bring the older code back.
+   * Carries out one step of an operator's deploy: `try` is the dry run, and `order` appends the code upgrade. `replay`
+   * appends an upgrade after which the workers rebuild their state from the log.
+   * @param condition - For `order`: a query that the new code must answer without an error on the newest state.
    */
   async upgradeCode(
     { file, hash, settings }: OfferedCode,
@@ -132,7 +140,7 @@ export class Deploys {
     const overrides = named.filter((entry, at) => named.findIndex((other) => isSameCode(other, entry)) === at);
     const to = { file, hash, overrides: overrides.slice(0, MAX_OVERRIDES) };
     if (step === 'replay') return await this.#replay(to);
-    // The step `try` verifies the running code only on a leader, and this worker may not have been the leader then.
+    // The step `try` calls `#verify` only on a leader, and this worker may not have been the leader then.
     if (this.#verified !== this.#keyOf(code)) await this.#verify(to).catch(notOrdered);
     await this.#store(to);
     await this.#order(to, condition);
@@ -145,9 +153,9 @@ export class Deploys {
   }
 
   /**
-   * The code that this worker was started with, if it should be deployed; otherwise null. The code is not deployed if
-   * the latest code upgrade lists it in `overrides`, which means that an operator has replaced it. If the cluster
-   * already runs this worker's code but `overrides` is still set, the code is deployed again to clear that list.
+   * The code that this worker was started with, if it should be deployed; otherwise null.
+   * - If the cluster runs other code, it should be deployed, unless `overrides` shows that an operator has replaced it.
+   * - If the cluster already runs this code, it is deployed again only to clear a remaining list of `overrides`.
    */
   get #wanted(): MachineCode | null {
     const logged = this.#worker.host.loggedCode;
@@ -218,6 +226,7 @@ export class Deploys {
     await this.#store(to);
   }
 
+  /** Takes and verifies a snapshot with the running code, because the upgrade to `to` would lose what it leaves out. */
   async #verify(to: MachineCode): Promise<void> {
     const key = this.#keyOf(this.#worker.host.code);
     await verifyOldCode(this.#snapshots, to);
@@ -290,13 +299,14 @@ export class Deploys {
 
   /**
    * Appends the upgrade to the code `to`, after a last test on the newest state. The test runs one query with the new
-   * code: the operator's `condition` if there is one, and otherwise the code's own query that checks whether it can
-   * work with the state. If neither query exists, the test is skipped.
+   * code. That query is `condition` if given. Otherwise it is the `dryRunQuery` of the code's runtime, which checks
+   * that the code can work with the state. If neither query exists, the test is skipped.
    */
   async #order(to: MachineCode, condition?: Uint8Array): Promise<void> {
     const { host } = this.#worker;
     const from = { file: host.code.file, hash: host.code.hash };
-    // A migration may throw on data that was written after the dry run. The upgrade would then be a poison entry.
+    // The test is needed because the new code's migration may throw on data that was written after the dry run. The
+    // upgrade would then be a poison entry.
     const query = condition ?? (isSameCode(from, to) ? undefined : await dryRunQueryOf(this.#thread, to));
     const check = async (holdWrites: HoldWrites): Promise<void> => {
       if (query !== undefined)

@@ -1,7 +1,11 @@
 /**
- * Tests new code before a code upgrade enters the log. An upgrade moves the state from the old code to the new code as
- * a snapshot, on all workers at the same time, so faulty code could take the whole cluster down. The tests here run
- * only on temporary copies of the state (`Shadow`), so a failed test changes nothing. deploys.ts calls these tests.
+ * Tests new code before a code upgrade enters the log. In an upgrade, the old code writes a snapshot and the new code
+ * restores it. All workers do that at the same time, so faulty code could take the whole cluster down. The tests here
+ * run only on temporary copies of the state (`Shadow`), so a failed test changes nothing. deploys.ts calls these tests.
+ *
+ * A *runtime* is the framework that a state machine is written for, such as that of typed machines. A runtime can tell
+ * a bug from a deliberate refusal of a call. It also supplies *probes*: queries that run one handler without changing
+ * the state, so that the old and the new code can be compared.
  */
 
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
@@ -20,7 +24,7 @@ import type { Shadow } from '../snapshots/shadow.ts';
 import type { Snapshots } from '../snapshots/snapshots.ts';
 import { RecentCommands } from './recent-commands.ts';
 
-/** New code is refused if its snapshot is this many times as large as the old code's, because it may be endless. */
+/** New code is refused if its snapshot is more than this many times as large as the old code's: it may never end. */
 const MAX_GROWTH = 10;
 /** Snapshot blocks that are allowed in addition to MAX_GROWTH, so that a small state may grow by a larger factor. */
 const SMALL_SNAPSHOT_BLOCKS = 1000;
@@ -35,11 +39,13 @@ export async function verifyOldCode(snapshots: Snapshots, to: MachineCode): Prom
 }
 
 /**
- * Dry-runs the new code `to`. Rejects unless that code restores a copy of the state, still lists all `services` as
- * required, restores its own snapshot, and applies the most recent commands without crashing.
+ * Dry-runs the new code `to` on a copy of the state. Rejects unless the new code:
+ * - restores the old code's snapshot,
+ * - still lists all `services` as required,
+ * - behaves the same after it has restored a snapshot of its own, and
+ * - applies the most recent commands without crashing.
  *
- * A runtime is the framework that a state machine is written for, such as that of typed machines. It can distinguish a
- * bug from a deliberate refusal of a call. If the old and the new code have the same runtime, two more things happen:
+ * If the old and the new code have the same runtime, two more things happen:
  * - Recent calls that succeeded under the old code must not throw under the new code.
  * - `inspect` is called with the copy, once before and once after the copy's upgrade.
  */
@@ -52,7 +58,8 @@ export async function tryCode(
 ): Promise<void> {
   const runtime = await commonRuntime(worker.host.asThread(), to);
   const recent = runtime === null ? null : await RecentCommands.read(worker);
-  // Resolves with false if one of the test queries has killed the copy.
+  // Runs the dry run once, on a new copy. Resolves with false if one of the test queries has killed the copy.
+  // `prober` is the runtime that supplies the probes, or null for no probes.
   const attempt = (queries: readonly Uint8Array[], prober: MachineRuntime | null): Promise<boolean> =>
     snapshots.withCopy(async (copy) => {
       const { host } = copy;
@@ -74,12 +81,13 @@ export async function tryCode(
         return true;
       });
     });
-  // Clients may never send the empty query or the runtime's probes, so code that crashes on them is not at fault. After
-  // such a crash, try again without the queries. After a second crash, leave out the probes too.
+  // The test queries include the empty query and the probes, which clients may never send. So a crash on a test query
+  // does not fail the deploy. Instead, try again without `queries`, and after a second crash also without the probes.
   const queries = [...worker.driver.live.recentQueries, EMPTY_QUERY];
   const isTried = (await attempt(queries, runtime).catch(blameOldCode(to))) || (await attempt([], runtime));
   if (!isTried) await attempt([], null);
-  // This last test depends only on the log, which is the same on all workers, so only the leader runs it.
+  // Let the new code apply the recent commands to the state from before those commands. This test depends only on the
+  // log, which is the same on all workers, so only the leader runs it.
   if (runtime !== null && worker.driver.core.role === 'leader')
     await blameNewCode(to, async () => refuseFailure(await recent?.findFailure(snapshots, runtime, to)));
 }
@@ -127,8 +135,9 @@ async function answerOf(host: MachineHost, query: Uint8Array): Promise<Uint8Arra
 export type HoldWrites = (follow: () => Promise<Index>) => Promise<void>;
 
 /**
- * Tests the code `to` on the state after the last entry of the log. Rejects unless the code can take over that state
- * and answer `query`. The copy catches up once before `holdWrites` is called, which keeps the pause of writes short.
+ * Tests the code `to` on the state after the last entry of the log. Rejects unless a copy of that state can be upgraded
+ * to `to`, and then answers `query`. The copy catches up once before `holdWrites` pauses the writes, so that the pause
+ * is short.
  */
 export function tryOnLastState(
   worker: RunningWorker,
@@ -177,10 +186,12 @@ async function checkFit(host: MachineHost, to: MachineCode): Promise<void> {
 }
 
 /**
- * Replays the log since the last snapshot with the code `to` in place of `from`. Calls `use` if that gives the same
- * results and digest as the live state, and rejects otherwise. `use` gets a function `compare`, which replays the
- * entries that were committed in the meantime. `compare` rejects if it finds a difference, and otherwise resolves with
- * the last index that it has compared.
+ * Tests the code `to` for a deploy that takes no snapshot of the running code `from`. A copy replays the log since the
+ * last snapshot with `to`. Rejects unless the copy then has the same state hash as the live state.
+ *
+ * @param use Called after a successful test, while the copy still exists. Its argument `compare` repeats the test: it
+ * replays the entries that were committed in the meantime, and rejects if the state hashes differ. Otherwise `compare`
+ * resolves with the last index that it has compared.
  */
 export async function withReplay(
   worker: RunningWorker,
@@ -231,7 +242,10 @@ async function restoreOwnSnapshot(
   return true;
 }
 
-/** Runs `work`, and turns a failure of the state machine into CHANGE_REFUSED, which `blameOldCode` leaves unchanged. */
+/**
+ * Runs `work`, and reports a failure of the state machine as a fault of the new code, with the error CHANGE_REFUSED.
+ * An enclosing `blameOldCode` passes that error on unchanged.
+ */
 function blameNewCode<T>(to: MachineCode, work: () => Promise<T>): Promise<T> {
   return work().catch((error: unknown) => {
     throw isScriptoriumError(error) && error.code === 'STATE_MACHINE_FAILED' ? refused(to, error) : error;
@@ -249,7 +263,8 @@ const blameOldCode =
   };
 
 function refused({ file }: MachineCode, cause: Error): ScriptoriumError {
-  // Remove "the state machine thread died" from the message. Only the copy's thread died, so it would be a false alarm.
+  // Remove "the state machine thread died" from the message. Only the copy's thread died, but an operator would take it
+  // for the thread of the live state.
   const why = cause.message.replace(/^the state machine thread died in codeUpgrade: (?=the new code)/, '');
   const message = `${file} has failed on a copy of the state: ${why}; nothing has changed`;
   return new ScriptoriumError('CHANGE_REFUSED', message, { outcome: 'not-executed', cause });

@@ -48,7 +48,7 @@ export class RecentCommands {
     return new RecentCommands(worker, [], starts);
   }
 
-  /** The recent commands, oldest first. Batches with a skipped entry are left out. */
+  /** The recent commands, oldest first. Batches with a poison entry that is being skipped are left out. */
   get commands(): Uint8Array[] {
     return this.#batches.filter((batch) => this.#skippedIn(batch) === undefined).flatMap(commandsOf);
   }
@@ -58,11 +58,14 @@ export class RecentCommands {
    * call's error, or null if there is no such call.
    */
   async findFailure(snapshots: Snapshots, runtime: MachineRuntime, to: MachineCode): Promise<string | null> {
+    // Only the batches after the last change of code were applied by the running code.
     const deploy = this.#batches.findLastIndex(
       ({ codeUpgrade }) => codeUpgrade !== undefined && !isSameCode(codeUpgrade.from, codeUpgrade.to),
     );
     const answered = this.#batches.slice(deploy + 1);
     const first = answered[0]?.firstIndex ?? 0;
+    // Prefer a start from which all these batches can be tested: the newest snapshot before them, or the start of the
+    // log if there is no such snapshot. If that fails, try the later snapshots, oldest first.
     const later = this.#starts.filter(({ id }) => id.index >= first).reverse();
     for (const start of [this.#starts.find(({ id }) => id.index < first), ...later]) {
       const batches = answered.filter(({ firstIndex }) => firstIndex > (start?.id.index ?? 0));
@@ -80,8 +83,9 @@ export class RecentCommands {
   }
 
   /**
-   * Brings `copy` to the state just before `batches`, and upgrades it to `code` if that is given. Returns false if the
-   * state cannot be rebuilt or `code` rejects it. Neither fails the deploy: new code need only accept the newest state.
+   * Brings `copy` to the state just before `batches`, and upgrades it to `code` if that is given. Returns false if that
+   * state cannot be rebuilt, or if `code` refuses it. Neither case fails the deploy, because the new code has to work
+   * only with the newest state, not with an earlier one.
    */
   async #prepare(
     copy: Shadow,
@@ -120,8 +124,9 @@ export class RecentCommands {
 }
 
 /**
- * Returns the failure of the first call whose outcome differs under the new code; null if that call did not fail. Later
- * calls are ignored, because clients that had got a different answer might have sent different calls.
+ * Finds the first call whose outcome under the new code (`found`) differs from that under the running code (`old`).
+ * Returns that call's error under the new code, or null if it did not throw or no outcome differs. Later calls are
+ * ignored, because after a different answer the clients might have sent different calls.
  */
 function firstNewFailure(old: readonly DryRunOutcome[], found: readonly DryRunOutcome[]): string | null {
   const position = old.findIndex(({ checksum }, at) => checksum !== found[at]?.checksum);

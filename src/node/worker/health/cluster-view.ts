@@ -20,8 +20,9 @@ export interface ClusterView {
   readonly leads: boolean;
   /** True if this worker became leader because the previous leader handed over its leadership. */
   readonly tookOver: boolean;
-  /** The highest log index that is known to be committed. `tail` is the last index in this worker's log. */
+  /** The highest log index that is known to be committed. */
   readonly commit: number;
+  /** The last index in this worker's log. */
   readonly tail: number;
 }
 

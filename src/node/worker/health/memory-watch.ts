@@ -16,7 +16,10 @@ import { isFull, memoryFull } from '../../../net/status/memory-full.ts';
 import type { MachineHost } from '../../machine/host.ts';
 
 const POLL_MILLIS = 1000;
-/** A measurement blocks the state machine, so measurements are this many times their own duration apart. */
+/**
+ * A measurement blocks the state machine, so the next one must wait this many times as long as the last one took. After
+ * a measurement of 200 ms, the pause is 2 s.
+ */
 const PAUSES_BETWEEN = 10;
 /** Replaces PAUSES_BETWEEN if no entry was applied since the last measurement, because memory is rarely freed then. */
 const IDLE_PAUSES_BETWEEN = 100;

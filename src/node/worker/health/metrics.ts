@@ -57,8 +57,8 @@ export class WorkerMetrics {
   }
 
   /**
-   * Records a batch that was queued at `queuedSince`, encoded from `encodedAt` to `now`, and then sent. All times are
-   * in milliseconds.
+   * Records the times of a batch that was just sent. It waited in the queue from `queuedSince` to `encodedAt`, and was
+   * being encoded from `encodedAt` to `now`. All times are in milliseconds.
    */
   sent(batch: Batch, queuedSince: number, encodedAt: number, now: number): void {
     this.stages.record('queue', (encodedAt - queuedSince) * 1000);
@@ -104,7 +104,7 @@ export class WorkerMetrics {
  * kept batch, and is therefore underestimated.
  */
 const KEPT_BATCHES = 256;
-/** Number of sampling intervals whose median delay is kept. */
+/** How many median delays are kept for each scribe. `sample` adds one at the end of each sampling interval. */
 const KEPT_SAMPLES = 120;
 
 interface Scribe {
@@ -135,8 +135,8 @@ export class ScribeDelays {
     const oldest = Math.max(0, this.#count - KEPT_BATCHES);
     let at = this.#count - 1;
     while (at > oldest && this.#lasts[at % KEPT_BATCHES]! > durable) at -= 1;
-    // Only batches of proposals have a send time. If the reply acknowledges no such batch for the first time, record
-    // nothing: measuring from a batch that was acknowledged earlier would overstate the delay.
+    // `at` is the newest timed batch that the reply covers. Only batches of proposals are timed, so an earlier reply
+    // may have covered that batch already. In that case record nothing, because the delay would be overstated.
     if (at < 0 || this.#lasts[at % KEPT_BATCHES]! < firstNew) return;
     scribe.delays.record((now - this.#times[at % KEPT_BATCHES]!) * 1000);
   }

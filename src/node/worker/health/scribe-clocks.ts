@@ -28,7 +28,10 @@ export class ScribeClocks implements DriverObserver {
     this.#alarms = alarms;
   }
 
-  /** Starts updating the bounds. Only the clocks of voting scribes count, and the driver knows which scribes vote. */
+  /**
+   * Starts updating the bounds. This needs the driver, because only the clocks of voting scribes count, and the driver
+   * knows which scribes vote.
+   */
   follow(driver: WorkerDriver): void {
     if (this.#logged.isOverridden) return;
     this.#core = driver.core;

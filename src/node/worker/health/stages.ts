@@ -3,7 +3,8 @@
  *
  * - `queue`: waiting to be put into a batch.
  * - `encode`: being encoded.
- * - `quorum`: waiting until a quorum of scribes has stored the batch. This includes the stage `fsync` on the scribes.
+ * - `quorum`: waiting until a quorum of scribes has stored the batch.
+ * - `fsync`: being written to disk by a scribe. This time is part of `quorum`, and not in addition to it.
  * - `apply`: being applied by the state machine.
  * - `reply`: being answered.
  */

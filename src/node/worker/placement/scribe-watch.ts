@@ -20,8 +20,8 @@ import type { RunningWorker } from '../running-worker.ts';
 
 const POLL_MILLIS = 1000;
 /**
- * A worker that does not decide on replacements only tracks zones. A scribe's zone changes only with a restart, so such
- * a worker asks the scribes only once in this many polls.
+ * A worker that does not lead, or has no spares, polls only to track the scribes' zones. A zone changes only when its
+ * scribe restarts, so such a worker asks the scribes only once in this many polls.
  */
 const POLLS_FOR_ZONES = 10;
 

@@ -1,6 +1,7 @@
 /**
- * Backpressure on the leader. While a service or a lack of disk space blocks new commands, this file holds proposals
- * back in arrival order. A held proposal is not in the log, so if it times out, it was certainly not executed.
+ * Backpressure on the leader. A service can tell the leader to take no new commands for now, and so can a lack of disk
+ * space. This file then holds proposals back in arrival order. A held proposal is not in the log, so if it times out,
+ * it was certainly not executed.
  */
 import type { Clock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -12,13 +13,14 @@ const MAX_HELD_BYTES = 16 * 1024 * 1024;
 /** Memory that each held proposal needs beyond its bytes, for its copy, timer and closures. Measured on Node.js 20. */
 const OVERHEAD_BYTES = 1500;
 /**
- * The longest time that a proposal is held. A client may set any deadline, and its proposal stays in memory even after
- * its link has closed.
+ * The longest time that a proposal is held. The client's deadline is not enough of a limit: a client may set any
+ * deadline, and its held proposal stays in memory even after its link has closed.
  */
 const MAX_HOLD_MILLIS = 60_000;
 /**
- * A proposal is held for this multiple of its `timeoutMillis`, which is half of the time until its caller's deadline.
- * The hold thus ends after 80% of that time, so the refusal reaches the caller before the deadline.
+ * A proposal is held for at most this multiple of its `timeoutMillis`. For a client's proposal, `timeoutMillis` is half
+ * of the time until the client's deadline. With a deadline of 10 s, the proposal is thus refused after 1.6 × 5 s = 8 s,
+ * early enough for the refusal to reach the client.
  */
 const TIMEOUT_FACTOR = 1.6;
 

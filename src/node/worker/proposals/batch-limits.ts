@@ -8,7 +8,8 @@ export interface BatchLimits {
   /**
    * Size in bytes up to which a leader puts waiting commands into one batch of the log: 4 KiB to 1 MiB. Commands that
    * were proposed together stay in one batch, even beyond this size.
-   * @defaultValue 1/3 of the size of all unanswered commands (1/2 with fewer than three processors), at least 128 KiB
+   * @defaultValue grows with the load, from 128 KiB to 1 MiB: a third of the size of all unanswered commands, or half
+   * on a machine with fewer than three processors
    */
   readonly maxBatchBytes?: number | undefined;
   /**

@@ -13,14 +13,17 @@ import type { Index } from '../../../core/types.ts';
  * follower stalls, and then releases all its buffers together.
  */
 const MAX_IDLE_BYTES = 32 * 1024 * 1024;
-/** The most memory in `#waiting`. It is twice the window, because a buffer may be twice as large as its batch. */
+/** The most memory in `#waiting`: twice the core's window, because a buffer may be twice as large as its batch. */
 const MAX_WAITING_BYTES = 2 * MAX_IDLE_BYTES;
 /** Smaller buffers are not pooled. */
 const MIN_WAITING_BYTES = 4096;
 
 /** The buffer of one batch. */
 export interface BatchBuffer {
-  /** Returns a new buffer for the batch. Copy from its old buffer immediately: the next allocation may reuse it. */
+  /**
+   * Replaces the batch's buffer with a new one, and returns that. The old buffer goes back to the pool, so copy its
+   * content before the next allocation.
+   */
   allocate(bytes: number): Buffer;
   /** Records that the batch, whose last index is `last`, is applied. */
   applied(last: Index): void;
@@ -30,8 +33,8 @@ export class BatchMemory {
   readonly #pool = new BufferPool(MAX_IDLE_BYTES);
   readonly #isAllSent: () => boolean;
   /**
-   * Buffers of applied batches that the core or a link may still read, oldest first. `linkEnded` replaces this array.
-   * Each batch remembers the array from its creation, so buffers from before that call are never pooled.
+   * Buffers of applied batches that the core or a link may still read, oldest first. `linkEnded` replaces this array
+   * with a new one. A batch that was created under an earlier array notices that, and does not add its buffer.
    */
   #waiting: { readonly last: Index; readonly buffer: Buffer }[] = [];
   #waitingBytes = 0;

@@ -5,8 +5,8 @@
 import { MAX_BATCH_RESULTS_BYTES } from '../../../core/limits.ts';
 
 /**
- * A batch grows only while its expected results stay below this size. The real results may be larger than expected, and
- * those beyond MAX_BATCH_RESULTS_BYTES are replaced by errors, so this leaves a wide margin.
+ * A batch grows only while the expected size of its commands' results stays below this. Results that exceed
+ * MAX_BATCH_RESULTS_BYTES are replaced by errors, and the expected size is only an estimate, so the margin is wide.
  */
 const RESULTS_BYTES = MAX_BATCH_RESULTS_BYTES / 4;
 
@@ -16,8 +16,8 @@ export interface BatchSizes {
   /** Size in bytes up to which a batch may grow under a heavy load. A larger proposal gets a batch of its own. */
   readonly maxBatchBytes: number;
   /**
-   * The number of batches that the leader, the scribes and the state machine can process concurrently. A batch grows
-   * only to the load divided by this number, so that every stage has work.
+   * The number of batches that can be processed at once: at best one on the leader, one on the scribes and one in the
+   * state machine. So that every stage has work, a batch grows only to the unanswered bytes divided by this number.
    */
   readonly stages: number;
 }

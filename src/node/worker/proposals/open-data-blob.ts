@@ -1,13 +1,16 @@
 /**
  * Assigns each out-of-line value its place in a data blob, on the leader. Values are placed one after another in the
- * open data blob. That blob is closed when it is large or old enough, or when the worker stops leading. It is never
- * closed within a batch of commands, so a command never refers to a data blob that an earlier log entry has closed.
+ * open data blob. That blob is closed when it is large or old enough, or when the worker stops leading. It is closed
+ * only between two batches of commands, so a command never refers to a data blob that an earlier log entry has closed.
  */
 import { assert } from '../../../core/assert.ts';
 import type { DataBlobRange, Index } from '../../../core/types.ts';
 import { MAX_DATA_BLOB_BYTES } from '../../../wire/data-blob.ts';
 
-/** Limits at which a data blob of out-of-line values is closed. An open data blob is neither deleted nor archived. */
+/**
+ * Limits at which a data blob of out-of-line values is closed. Until it is closed, a data blob can be neither deleted
+ * nor archived.
+ */
 export interface DataBlobLimits {
   /** Close the data blob when it has this many bytes. A limit above 32 MiB is treated as 32 MiB. */
   readonly dataBlobBytes: number;

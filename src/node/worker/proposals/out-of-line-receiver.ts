@@ -14,8 +14,8 @@ import { badFrame } from '../../../wire/byte-reader.ts';
 /** Maximum number of pieces of unfinished values, over all links of this thread. */
 const MAX_HELD_PIECES = 128;
 /**
- * When MAX_HELD_PIECES is exceeded, the oldest unfinished value is dropped if its first piece arrived more than this
- * long ago. Otherwise the newest unfinished value is dropped.
+ * Decides which unfinished value is dropped when MAX_HELD_PIECES is exceeded. If the oldest value has been arriving for
+ * longer than this, that value is dropped. Otherwise the newest value is dropped.
  */
 const SLOW_MILLIS = 5000;
 
@@ -24,7 +24,10 @@ let heldPieces = 0;
 const receiving = new Map<OutOfLineReceiver, number>();
 
 export class OutOfLineReceiver {
-  /** The pieces of the unfinished value. Empty if the value was dropped, while `#count` keeps counting its pieces. */
+  /**
+   * The pieces of the unfinished value. If the value is dropped, this list stays empty, but `#count` still counts the
+   * pieces that arrive. `finish` detects the drop from that difference.
+   */
   #pieces: Uint8Array[] = [];
   #count = 0;
 

@@ -1,7 +1,8 @@
 /**
  * Keeps out-of-line values from filling the scribes' disks. A snapshot does not free the space of these values. And
  * once the disks are full, even a command that deletes values cannot be logged. So the leader uses credit-based flow
- * control: it asks each scribe for its free space, and admits only as many bytes as a quorum has room for.
+ * control: it asks each scribe for its free space, which becomes that scribe's "credit". It admits a value only if a
+ * quorum of scribes has enough credit left.
  */
 import { systemClock } from '../../../base/clock.ts';
 import type { BlobHolder } from '../../../net/rpc/blobs.ts';
@@ -12,11 +13,11 @@ const ASK_MILLIS = 250;
 /** The most disk space that a value needs in addition to its length, due to padding of the value and of blocks. */
 const OVERHEAD_BYTES = 12 * 1024;
 
-/** How many bytes one scribe has room for. */
+/** One scribe's credit. The limits refer to `#admittedBytes`, the running total of the bytes of all admitted values. */
 interface Credit {
-  /** The scribe has room until `#admittedBytes` reaches this value. */
+  /** The scribe has room until the running total reaches this value. */
   limit: number;
-  /** The scribe is asked again when `#admittedBytes` exceeds this value. */
+  /** The scribe is asked again when the running total exceeds this value. */
   renewAt: number;
   /** When the scribe was last asked, on the monotonic clock. */
   askedAt: number;
@@ -82,13 +83,17 @@ export class OutOfLineSpace {
     this.#cancelRetry = () => {};
   }
 
-  /** Returns the scribe's current credit, and asks for new credit in the background if that is due. */
+  /**
+   * Returns the scribe's current credit, and asks for new credit in the background if that is due. `bytes` is the
+   * space that the next value needs.
+   */
   #renewed(scribe: BlobHolder, bytes: number): Credit {
     const credit: Credit = this.#credits.get(scribe) ?? { limit: 0, renewAt: 0, askedAt: -Infinity, isAsking: false };
     const now = systemClock.now();
     const admitted = this.#admittedBytes;
     if (credit.isAsking || (now - credit.askedAt < ASK_MILLIS && admitted <= credit.renewAt)) return credit;
     this.#credits.set(scribe, Object.assign(credit, { askedAt: now, renewAt: Infinity, isAsking: true }));
+    // The pending bytes may not be on the scribe's disk yet, so they must come out of the free space that it reports.
     const stored = admitted - this.#parts.pendingBytes();
     void ask(scribe, { kind: 'askSpace', bytes }, 'space')
       .then((space) => {

@@ -1,7 +1,7 @@
 /**
  * Forms a leader's proposals into batches, and tracks each proposal until it has its result. Only the driver
  * (../driver.ts) uses this class. A batch goes through these stages:
- * 1. Forming: it collects proposals, and has no log index yet.
+ * 1. Forming: it collects proposals, and has no log index yet. The forming batches together are "the queue".
  * 2. Uncommitted: it was sealed, which means encoded with its index and term, and appended to the log.
  * 3. Committed: it waits for the state machine's results.
  * If an uncommitted batch is truncated from this worker's log, it is called "displaced". A later leader may still
@@ -32,7 +32,10 @@ import type { BatchBuffer, BatchMemory } from './batch-memory.ts';
 import { BatchSize, type BatchSizes } from './batch-size.ts';
 import { type DataBlobLimits, OpenDataBlob } from './open-data-blob.ts';
 
-/** With this many batches in flight, a forming batch is held back until it has `baseBatchBytes` or a batch commits. */
+/**
+ * With this many batches in flight, the leader sends no further small batch. The next batch waits until it has grown
+ * to `baseBatchBytes`, or until fewer batches are in flight.
+ */
 const MAX_SMALL_BATCHES = 8;
 
 /** Synthetic load may take this fraction of the queue. The rest is reserved for commands. */
@@ -53,7 +56,7 @@ export type Settlement =
 export interface Proposal {
   /** Number of entries. */
   readonly count: number;
-  /** Size of the encoded entries, in bytes. It may count a session header that `write` then leaves out. */
+  /** Size of the encoded entries, in bytes. It is an upper bound: `write` may omit the client session's header. */
   readonly bytes: number;
   /** True if the leader appends the entries even when the state machine's memory is full. */
   readonly evenIfFull: boolean;
@@ -165,7 +168,10 @@ export class Proposals {
     return this.#queuedBytes + bytesOf(this.#uncommitted);
   }
 
-  /** When to close the open data blob. Infinity if none is open, or while a batch has begun to log its values there. */
+  /**
+   * When to close the open data blob, which receives the out-of-line values. Infinity if none is open. Also Infinity
+   * between a batch's first piece and the batch itself, because the blob must stay open until its commands are logged.
+   */
   get dataBlobClosesAt(): number {
     return this.#forming[0]?.isBegun === true ? Number.POSITIVE_INFINITY : this.#dataBlob.closesAt;
   }
@@ -308,8 +314,8 @@ export class Proposals {
 
   /**
    * Handles the loss of leadership. The next leader's first entry closes the open data blob, and no later command may
-   * refer to that blob. If a forming batch has already logged values into the blob, its commands can therefore never be
-   * appended, and all queued proposals are refused.
+   * refer to that blob. So if the oldest forming batch has already logged values into the blob, it can never be
+   * appended. In that case, all queued proposals are refused.
    */
   resign(error: () => ScriptoriumError): void {
     this.#dataBlob.close();
@@ -421,8 +427,9 @@ export class Proposals {
   }
 
   /**
-   * Keeps proposals out of the log if their callers gave up during an election. A single proposal cannot be cut out of
-   * its batch, so all queued proposals are refused, and the remaining callers propose again.
+   * Called when this worker becomes the leader. Proposals whose callers gave up during the election must stay out of
+   * the log, but a single proposal cannot be cut out of its batch. So if there is such a proposal, all queued proposals
+   * are refused, and the callers that are still waiting propose again.
    */
   dropWithdrawn(error: () => ScriptoriumError): void {
     const hasWithdrawn = this.#forming.some(({ proposals }) => proposals.some(({ isWithdrawn }) => isWithdrawn));

@@ -6,8 +6,8 @@ import type { Clock } from '../../../base/clock.ts';
 import { assert } from '../../../core/assert.ts';
 
 /**
- * After a pause, writes may exceed the rate to make up for at most this much lost time. Without this allowance, each
- * timer that fires late would push the rate further below the limit.
+ * After a pause, writes may exceed the limit to make up for at most this much lost time. Timers fire late, so without
+ * this allowance the actual rate would stay below the limit.
  */
 const CATCH_UP_MILLIS = 50;
 

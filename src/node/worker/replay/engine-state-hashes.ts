@@ -37,8 +37,8 @@ export class EngineStateHashes implements DriverObserver {
   /** Whether the state has changed, or a worker has joined, since the last pass began. */
   #isDue = true;
   /**
-   * Whether a learner was lagging when the last pass began. A hash may expire before a lagging learner reaches it, so
-   * another pass runs once the learner has caught up.
+   * Whether a learner was lagging when the last pass began. An engine may be unable to verify an old hash, so a lagging
+   * learner may reach the hashes too late. Another pass therefore runs once the learner has caught up.
    */
   #awaitsLearner = false;
   /** The term in which a pass is about to begin or under way; null if none is. */
@@ -49,6 +49,7 @@ export class EngineStateHashes implements DriverObserver {
    */
   #appendedTerm: Term | null = null;
   #cancelPause: () => void = () => {};
+  /** Calls `#passLeadOn` periodically. Null unless the worker had already diverged when this object was created. */
   readonly #transfers: PeriodicTask | null;
   #failedTransfers = 0;
 
@@ -141,7 +142,7 @@ export class EngineStateHashes implements DriverObserver {
   }
 
   /**
-   * Runs a pass if one is still due. `applied` is this worker's applied index from before the pause. A learner that has
+   * Runs a pass if one is still due. `applied` is this worker's applied index of `PAUSE_MILLIS` ago. A learner that has
    * not reached that index counts as lagging.
    */
   async #pass(term: Term, applied: Index): Promise<void> {
@@ -155,10 +156,12 @@ export class EngineStateHashes implements DriverObserver {
   }
 
   /**
-   * Gets a diverged leader out of its halt. A diverged worker is normally repaired from the leader's snapshot, so a
-   * diverged leader first tries to transfer its leadership to a worker that has not halted. If that fails, the state
-   * that was hashed is considered lost. The log still has every committed change. So the leader orders all workers to
-   * skip the entry with the state hash, and the cluster continues with the state that results from replaying the log.
+   * Recovers a leader that has halted because its state differs from a logged state hash. A diverged worker is normally
+   * repaired from the leader's snapshot, so this leader first tries to hand leadership to a worker that has not halted.
+   *
+   * If that fails, no worker is known to have the state that was hashed. The log still has every committed change. So
+   * the leader orders all workers to skip the entry with the state hash, and the cluster continues with the state that
+   * results from replaying the log.
    */
   async #passLeadOn(): Promise<void> {
     const { driver, peers, learners, adminCommands, options } = this.#worker;

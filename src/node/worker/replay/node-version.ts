@@ -1,8 +1,8 @@
 /**
  * Helpers for a cluster whose workers run different major versions of Node.js. Each version has a different V8, which
- * may compute different numbers from the same code. A replay could then contradict the results that clients have
- * received. So a worker avoids replaying commands that a leader on another version has answered, and starts from a
- * snapshot that was taken on that version instead.
+ * may compute different numbers from the same code. Replaying the log on another version could then contradict the
+ * results that clients have received. So if the leader that answered the commands ran another version, a worker avoids
+ * replaying them. It starts from a snapshot that was taken on the leader's version instead.
  */
 import { systemClock } from '../../../base/clock.ts';
 import { Peers } from '../../../net/rpc/peers.ts';
@@ -30,8 +30,9 @@ export const computesAlike = (host: StateHost, other: WorkerStatus): boolean =>
   !runsUserCode(host) || nodeMajorOf(other) === NODE_MAJOR;
 
 /**
- * Asks the worker at `address` for a snapshot. If `queries` is given, even as an empty list, that worker snapshots its
- * own state and does not delegate the request. Rejects if the snapshot fails, takes too long, or `signal` is aborted.
+ * Asks the worker at `address` for a snapshot. Rejects if the snapshot fails, takes too long, or `signal` is aborted.
+ * @param queries Queries with which to verify the snapshot. If they are given, even as an empty list, that worker takes
+ * a snapshot of its own state. Otherwise it may delegate the snapshot to another worker.
  */
 export async function askForSnapshot(
   address: string,
@@ -67,6 +68,7 @@ export async function askOtherVersionForSnapshot(
     if (leader === undefined || nodeMajorOf(leader.status) === NODE_MAJOR) return;
     // Replaying is safe if the last commands were answered on this worker's version, before this leader took over.
     if (leader.status.answeringNodeMajor === NODE_MAJOR) return;
+    // A null `logBytes` means that the leader's automatic snapshots are off.
     if (leader.status.snapshots.logBytes === null) return;
     onAsking?.();
     await askForSnapshot(address, access, signal);

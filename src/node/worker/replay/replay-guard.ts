@@ -1,17 +1,20 @@
 /**
  * Detects that a worker's state has diverged. All workers must compute the same state from the same log, but a bug,
  * faulty memory or another version of Node.js can break that. So the leader logs a mark, an entry at which every worker
- * hashes its state, and then logs its own hash. Every worker compares the two. This is the only check for diverging
- * state, for all kinds of state machines and for engines.
+ * hashes its state. The leader then logs its own state hash, and every worker compares that with the one it computed.
+ * This is the only check for diverging state, for all kinds of state machines and for engines.
  *
  * `StateHashWriter` and `EngineStateHashes` write the state hashes, and this file acts on them. If the hashes differ,
  * it halts the worker before the entry with the leader's hash, raises an alarm, and forbids snapshots of this state.
  * The worker continues when there is a newer snapshot, or when an operator orders that entry to be skipped.
  *
- * A state hash has a checksum of the results, and a digest of the whole state if the state machine provides `digest`.
+ * A state hash has a checksum of the commands' results. If the state machine provides `digest`, it also has a digest of
+ * the whole state. Any matching state hash "verifies" the entries up to its mark. Only a matching digest also
+ * "confirms" them, because two different states can give the same results.
  *
- * A mark also records the leader's version of Node.js. This file says that this version has "answered" the commands
- * after the mark, because clients got their results from that leader.
+ * A mark also records the leader's major version of Node.js. That version has "answered" the commands after the mark:
+ * clients got their results from it. If this worker runs another version, such commands are "foreign". They may have
+ * led to a different state here, so the worker takes no snapshot while they are unconfirmed.
  */
 
 import { DIVERGED_REPLAY, NOTABLE_MILLIS, REBUILT_ENGINE } from '../../../base/alarms/kinds.ts';
@@ -44,11 +47,11 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
   answeredBy: number;
   /** Index of the last applied command or code upgrade; 0 if there was none since the state machine started. */
   changedAt: Index = 0;
-  /** Like `changedAt`, but only for entries that another version of Node.js has answered. */
+  /** Like `changedAt`, but only for foreign entries. */
   #foreignAt: Index = 0;
   /**
-   * The first entry that another version of Node.js has answered, and after which no digest has confirmed this state.
-   * Null if there is no such entry. Also reset to null when a leader with this worker's version logs a mark.
+   * The index from which foreign entries are unconfirmed, or null if none are. A matching digest moves or clears it. A
+   * mark from a leader on this worker's own version of Node.js clears it too.
    */
   #unconfirmedFrom: Index | null = null;
   /** Index of the snapshot from which this state was restored; 0 if there was none. */
@@ -81,7 +84,7 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
     return this.dependsOnNodeVersion && this.answeredBy !== 0 && this.answeredBy !== NODE_MAJOR;
   }
 
-  /** Describes the entries that another version has answered and that no state hash covers; null if there are none. */
+  /** Describes the range of foreign entries that no state hash has verified; null if there are none. */
   get unverified(): string | null {
     return this.#foreignAt > this.verifiedThrough ? `entries ${this.verifiedThrough + 1} to ${this.#foreignAt}` : null;
   }
@@ -165,6 +168,7 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
   #changed(batch: Batch): void {
     const { role, term } = this.#worker.driver.core;
     this.changedAt = lastIndex(batch);
+    // An entry is not foreign if this worker has answered it itself, as the leader.
     if (!this.followsOtherVersion || (role === 'leader' && batch.term === term)) return;
     this.#foreignAt = this.changedAt;
     this.#unconfirmedFrom ??= batch.firstIndex;
@@ -173,10 +177,10 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
   /** Compares the leader's state hash, logged in `entry`, with this worker's own. Stops the worker if they differ. */
   #compare(logged: StateHash, entry: Index): void {
     const { options, host } = this.#worker;
-    // This worker has no hash of its own if the mark lies within the snapshot from which it started.
+    // Skip the comparison if this worker has no hash for that mark, as when it started from a later snapshot.
     if (this.marked?.index !== logged.index || options.poison.voidsStateHash(entry)) return;
-    // After `upgrade-code --replay`, the new code also applies the entries from before the upgrade. For those entries,
-    // it must give the same results as the old code, but its digest may differ.
+    // After `upgrade-code --replay`, the new code "stands in" for the old code: it also applies the entries from before
+    // the upgrade. For those entries it must give the same results, but its digest may differ and is not compared.
     const isStandIn = host.asThread().library.standIns.some(({ index }) => logged.index < index);
     const difference = differenceOf(logged, isStandIn ? { ...this.marked, digest: logged.digest } : this.marked);
     if (difference === null) {
@@ -193,8 +197,8 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
   }
 
   /**
-   * Restarts from the snapshot at `index` if it covers entries that are unconfirmed here (see `#unconfirmedFrom`). This
-   * worker's state may be wrong, whereas the snapshot's state is authoritative.
+   * Called when the log announces a snapshot at `index`. If that snapshot covers entries that are unconfirmed here, the
+   * worker restarts from it. This worker's state may be wrong, whereas the snapshot's state is authoritative.
    */
   #preferSnapshot(index: Index): void {
     const { options, restart } = this.#worker;

@@ -5,9 +5,11 @@
  * worker has joined, so the log of an idle cluster stops growing.
  *
  * This file also handles leadership changes between major versions of Node.js, which may compute different results.
- * Before it transfers leadership, a leader logs a state hash. If its successor may run another version, it also takes
- * a snapshot. A new leader that runs another version than its predecessor first looks for a worker or a snapshot that
- * has the state as the predecessor's version computed it.
+ * The state that clients have seen must survive such a change:
+ * - Before a leader transfers leadership, it logs a state hash. If it is stopping, and its successor may run another
+ *   version, it also takes a snapshot (`retire`).
+ * - A new leader that runs another version than its predecessor first looks for a worker or a snapshot that has the
+ *   state as the predecessor's version computed it (`#takeOver`).
  */
 import { FAILING_JOB, NOTABLE_MILLIS, UNVERIFIED_REPLAY } from '../../../base/alarms/kinds.ts';
 import { pause, systemClock } from '../../../base/clock.ts';
@@ -26,15 +28,18 @@ import type { ReplayGuard } from './replay-guard.ts';
 const STATE_HASH_MILLIS = 1000;
 /** Time that a new leader waits for the other workers to connect to it. */
 const FOLLOWERS_MILLIS = 500;
-/** How long a new leader keeps offering leadership to a worker on its predecessor's version, which may be behind. */
+/**
+ * How long a new leader keeps offering leadership to a worker on its predecessor's version of Node.js. One offer may
+ * not be enough, because that worker may still be catching up.
+ */
 const OFFER_MILLIS = 5000;
 /** Longest time for which writes wait for the state hash before a transfer of leadership. */
 const TRANSFER_MILLIS = 1000;
 /** Longest time that a stopping leader waits for its final snapshot before it tries to transfer leadership. */
 const STOP_MILLIS = 8000;
 /**
- * Additional time for the final snapshot if no worker takes over. The total stays below the 30 seconds after which
- * process supervisors commonly kill a process.
+ * How much longer a stopping leader waits for its final snapshot if no worker takes over. Together with STOP_MILLIS,
+ * this stays below the 30 seconds after which process supervisors commonly kill a process.
  */
 const LAST_WORKER_MILLIS = 17_000;
 
@@ -78,8 +83,8 @@ export class StateHashWriter implements DriverObserver {
   }
 
   /**
-   * True while new commands must wait. One such case is a new leader whose predecessor ran another version of Node.js,
-   * until the new leader has logged its own version.
+   * True while new commands must wait. For example, a new leader whose predecessor ran another version of Node.js holds
+   * commands back until it has logged a mark, which records its own version.
    */
   get holdsWrites(): boolean {
     return this.#holds > 0 || (this.#guard.followsOtherVersion && this.#leads);
@@ -117,7 +122,8 @@ export class StateHashWriter implements DriverObserver {
   }
 
   /**
-   * Waits a limited time until this leader has logged its version of Node.js, or has given up leading. Never rejects.
+   * Waits a limited time until this leader has logged a mark, which records its version of Node.js, or has given up
+   * leading (see `#takeOver`). Never rejects.
    */
   awaitTakeOver(): Promise<void> {
     return atMost(2 * OFFER_MILLIS, this.#logStateHash());
@@ -170,8 +176,11 @@ export class StateHashWriter implements DriverObserver {
   /**
    * Decides whether to log a state hash for a newly connected worker. That worker starts from the newest snapshot. If
    * the snapshot is newer than the last mark and the log is idle, the worker never reaches a hash to check itself
-   * against. A new hash is useful only if the state machine has a `digest`. The hash's other part, the checksum of
-   * results, is restored from the snapshot and would always match.
+   * against.
+   *
+   * A state hash consists of a checksum of the commands' results and, if the state machine provides `digest`, a digest
+   * of the state. Only the digest makes a new hash useful. The worker restores the checksum from the snapshot, so the
+   * checksum would always match.
    */
   async #considerNewcomers(): Promise<void> {
     const { driver, host } = this.#worker;
@@ -243,7 +252,8 @@ export class StateHashWriter implements DriverObserver {
   /**
    * Prepares this leader to take over from a leader that ran another version of Node.js. This worker's replay of the
    * log may have produced a state that differs from the one that clients have seen. So it first offers leadership to a
-   * worker on the other version. If none takes over, it logs a note that makes all workers use the newest snapshot.
+   * worker on the other version. If none takes over, it announces the newest snapshot in a replay note. A worker whose
+   * state may differ within the entries of that snapshot then restarts from it (replay-guard.ts).
    * Resolves with false if this worker no longer leads.
    */
   async #takeOver(): Promise<boolean> {
@@ -287,7 +297,8 @@ export class StateHashWriter implements DriverObserver {
   async #log(note: ReplayNote): Promise<boolean> {
     const { driver } = this.#worker;
     const mayAppend = (): boolean => driver.core.canPropose && !this.#options.isHeld();
-    this.#holds++; // otherwise, on a busy leader, new commands would always take the free room ahead of the note
+    // Hold new commands back while waiting for room in the log. On a busy leader, they would always take it first.
+    this.#holds++;
     while (!mayAppend() && (await this.#until(mayAppend)));
     this.#holds--;
     const batch = this.#isInCharge && mayAppend() ? encodeNoteBatch(driver.nextPlace(), note) : null;

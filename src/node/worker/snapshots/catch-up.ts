@@ -9,8 +9,9 @@ const STALLED_MILLIS = 5000;
 const RETRY_MILLIS = 100;
 
 /**
- * Resolves with null once the worker has applied all acknowledged writes. Resolves with an error if no leader confirms
- * which writes those are. Rejects if the worker fails to apply even the entries that it knows to be committed.
+ * Resolves with null once the worker has applied all acknowledged writes. If the worker stalls before that:
+ * - rejects if it has not even applied the entries that it knows to be committed;
+ * - otherwise resolves with an error, because no leader has confirmed which writes were acknowledged.
  */
 export async function catchUp(worker: RunningWorker): Promise<Error | null> {
   const { driver, options, signal } = worker;
@@ -27,6 +28,7 @@ export async function catchUp(worker: RunningWorker): Promise<Error | null> {
   }
 }
 
+/** Makes a linearizable read without a query. Resolves with null once it is answered, or with the reason it failed. */
 function barrier({ driver }: RunningWorker): Promise<Error | null> {
   return new Promise((resolve) => {
     const late = (): void =>

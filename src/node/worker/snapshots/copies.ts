@@ -40,8 +40,10 @@ export class Copies {
   #hasCopy = false;
 
   /**
-   * Copies run at a low priority and pause between steps, to leave the processor to the live state machine. Neither
-   * applies if `isAwaited` returns true. The pauses also end once the log has grown by `urgentBytes`.
+   * Copies normally run at a low priority and pause between steps, to leave the processor to the live state machine.
+   * @param urgentBytes - Once the log has grown by more than this many bytes, a copy no longer pauses.
+   * @param isAwaited - Returns true while a deploy or a shutdown is waiting for the copy. A copy does not pause during
+   * that time, and a copy that starts then runs at normal priority.
    */
   constructor(worker: RunningWorker, urgentBytes: number, isAwaited: () => boolean) {
     const { driver, options, host } = worker;
@@ -60,8 +62,8 @@ export class Copies {
   }
 
   /**
-   * Calls `use` with a new, empty state machine, and stops that state machine afterwards. If `standIn` is given, the
-   * copy replays the log with the new code of that upgrade, in place of the code that the upgrade replaces.
+   * Calls `use` with a new, empty state machine, and stops that state machine afterwards.
+   * @param standIn - A code upgrade to test. Where the log names the upgrade's old code, the copy runs its new code.
    */
   async withEmpty<T>(use: (copy: Shadow) => Promise<T>, standIn?: StandIn): Promise<T> {
     assert(!this.#hasCopy, 'there is at most one copy of the state besides the live state');

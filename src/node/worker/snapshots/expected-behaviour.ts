@@ -4,8 +4,9 @@
  * machine that is restored from the snapshot must give the same results.
  *
  * If the state machine has no `digest` method, a state hash covers only the results of commands, not the state itself.
- * Such a hash proves little if few commands follow the snapshot. The queries make up for that, and so does a rehearsal,
- * in which a copy of the state applies the most recent commands a second time.
+ * Such a hash says little about the snapshot if few commands follow it. The queries make up for that, and so does a
+ * "rehearsal": a copy of the original state and the restored state both apply the most recent commands a second time,
+ * and must reach the same state hash.
  */
 import { crc32 } from 'node:zlib';
 import { pause } from '../../../base/clock.ts';
@@ -17,7 +18,10 @@ import type { Shadow } from './shadow.ts';
 /** Pause before each query is asked a second time, so that an answer that depends on the clock changes. */
 const BETWEEN_ANSWERS_MILLIS = 2;
 
-/** Verification applies about this many bytes of commands after the snapshot, if that many arrive in time. */
+/**
+ * Verification replays the commands that follow the snapshot in the log. It uses about this many bytes of them, or
+ * fewer if that many are not committed in time.
+ */
 export const FOLLOWING_BYTES = 4 * 1024 * 1024;
 
 export interface Answered {
@@ -37,8 +41,9 @@ export interface ExpectedBehaviour {
   /** Resolves with a state hash of the live state at a later index. Every call gives the same state hash. */
   later(): Promise<StateHash>;
   /**
-   * The commands that a copy of the original state applied a second time after the index of `later`, and the state hash
-   * that resulted. Null if there was no such copy, or if the copy crashed.
+   * The result of the rehearsal on a copy of the original state. The copy followed the log up to the index of
+   * `later()`, and then applied `commands` a second time, which gave the state hash `after`. Null if there was no such
+   * copy, or if the copy crashed.
    */
   readonly rehearsal: Rehearsal | null;
 }

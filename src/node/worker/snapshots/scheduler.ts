@@ -2,6 +2,13 @@
  * Decides when the leader takes a snapshot, which lets the scribes drop their log. A snapshot is due when the log has
  * grown enough, when disks run short of space, or when no scribe has an undamaged copy of the newest snapshot. If the
  * log grows too fast while the snapshot is being taken, this file also slows down writes.
+ *
+ * A snapshot is usually taken from a copy of the state that is "rebuilt" from the last snapshot and the log. A small
+ * state can instead be copied from the live state machine, which is cheaper under a heavy load (small-state.ts).
+ *
+ * The scheduler polls once a second, but only some polls ask the scribes how large their log is. The log size at which
+ * a snapshot is due is called the threshold. It is the option `snapshotLogBytes`, or the size of the last snapshot if
+ * that is larger.
  */
 
 import { SLOWED_WRITES } from '../../../base/alarms/kinds.ts';
@@ -27,9 +34,9 @@ const ASK_FRACTION = 1 / 8;
 const REPAIR_MILLIS = 5000;
 /** The pause after a failed snapshot. It starts at `min`, and doubles with each further failure. */
 const RETRY_MILLIS = { min: 1000, max: 300_000 };
-/** While a snapshot is taken, the log may grow by this multiple of the snapshot threshold before writes are slowed. */
+/** While a snapshot is taken, the log may grow by this multiple of the threshold before writes are slowed. */
 const FREE_GROWTH = 2;
-/** Out-of-line values count toward FREE_GROWTH with this low weight, because they have their own backpressure. */
+/** In that growth, out-of-line values count with only this weight, because they have their own backpressure. */
 const OUT_OF_LINE_WEIGHT = 1 / 16;
 const THROTTLE_MILLIS = 100;
 /** Writes keep at least this fraction of their unthrottled rate, so that clients do not think the leader is dead. */
@@ -52,7 +59,7 @@ export class SnapshotScheduler {
   #bytesAtLastPoll = 0;
   /** The last index of the log at the previous poll. */
   #tailBefore: Index = 0;
-  /** Index of the newest known snapshot. Only scribes that have this snapshot are used to measure the log after it. */
+  /** Index of the newest known snapshot. The size of the log after it is taken only from scribes that have it. */
   #covered: Index = 0;
   /** The time since which no scribe has had an undamaged copy of the snapshot `#covered`; null if a scribe has one. */
   #lostSince: number | null = null;
@@ -99,9 +106,10 @@ export class SnapshotScheduler {
     // Wait until the log is at least as large as the last snapshot. A snapshot would otherwise cost more than it saves.
     const enough = Math.max(bound, snapshotBytes);
     const isLost = this.#lostSince !== null && systemClock.now() - this.#lostSince >= REPAIR_MILLIS;
+    // True for a state machine. An engine, such as Redis, supplies a copy of its state, so nothing is rebuilt.
     const isRebuilt = this.#worker.host.copy === null;
     // Under a heavy load, take the first snapshot early, while the log is short and a rebuild is cheap. That snapshot
-    // reveals the size of the state. If the state is small, later snapshots can copy it instead of rebuilding it.
+    // reveals the size of the state. If the state is small, later snapshots need no rebuild.
     const isFirstDue = isBusy && this.#covered === 0 && isRebuilt && tally.replayBytes >= ASK_FRACTION * bound;
     const isDue =
       logBytes >= enough || isFirstDue || isLost || (isShortOfSpace && this.#worker.driver.applied > this.#covered);
@@ -110,10 +118,10 @@ export class SnapshotScheduler {
       await this.#take(snapshotBytes + logBytes, enough, isBusy && isSmall);
   }
 
-  /** Returns whether this poll should ask the scribes. `bound` is the log size at which a snapshot is due. */
+  /** Returns whether this poll should ask the scribes. `bound` is the value of the option `snapshotLogBytes`. */
   #shouldAskScribes(bound: number): boolean {
     const { committedBytes, core } = this.#worker.driver;
-    const isStalled = core.commit < this.#tailBefore; // the disks may be full
+    const isStalled = core.commit < this.#tailBefore; // entries have waited since the last poll: the disks may be full
     this.#tailBefore = core.tail.index;
     const hasGrown = this.#bytesWhenAsked === null || committedBytes - this.#bytesWhenAsked > ASK_FRACTION * bound;
     if (++this.#polls < POLLS_BETWEEN && !hasGrown && !isStalled) return false;
@@ -140,8 +148,11 @@ export class SnapshotScheduler {
   }
 
   /**
-   * Takes a due snapshot. `bytes` estimates how much a rebuild has to read, and `enough` is the log size at which a
-   * snapshot is due. With `triesSmall`, it first tries to copy the live state instead of rebuilding it.
+   * Takes a due snapshot.
+   *
+   * @param bytes an estimate of how much a rebuild has to read.
+   * @param enough the threshold: the log size at which a snapshot is due.
+   * @param triesSmall whether to try copying the live state first, instead of rebuilding it.
    */
   async #take(bytes: number, enough: number, triesSmall: boolean): Promise<void> {
     assert(!this.#isRebuilding, 'the scheduler takes one snapshot at a time');
@@ -169,9 +180,11 @@ export class SnapshotScheduler {
   }
 
   /**
-   * Slows down writes progressively once the log has grown by more than `FREE_GROWTH * logBytes` during a snapshot. On
-   * a busy host, the disks could otherwise fill before the snapshot is done. Returns a function that ends the
-   * throttling.
+   * Slows down writes if the log grows too much during a snapshot. On a busy host, the disks could otherwise fill
+   * before the snapshot is done. Returns a function that ends the throttling.
+   *
+   * `logBytes` is the threshold. Once the log has grown by `FREE_GROWTH * logBytes`, writes are limited to their
+   * average rate so far. The limit then halves with each further `logBytes` of growth.
    */
   #throttleWrites(logBytes: number): () => void {
     const { driver, alarms } = this.#worker;

@@ -1,6 +1,9 @@
 /**
  * A shadow is a temporary copy of the state machine in a thread of its own, used for snapshots and dry runs. It reads
  * snapshots and the log from the scribes, so the state machine that serves clients never waits for it.
+ *
+ * A shadow can also "rehearse": apply its most recent commands a second time, as test input. This shows whether new
+ * code can run real commands, or whether a restored snapshot behaves like the state from which it was taken.
  */
 
 import { assert } from '../../../core/assert.ts';

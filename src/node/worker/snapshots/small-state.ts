@@ -20,8 +20,8 @@ export const SMALL_STATE_BYTES = 1024 * 1024;
 /** The live state machine applies no entries while it is copied. The copy is abandoned if it takes longer than this. */
 const MAX_PAUSE_MILLIS = 50;
 /**
- * A snapshot is verified by applying the commands that follow it. `max` is how long to wait for enough such commands,
- * and `step` is the polling interval.
+ * To verify a copy, the commands that follow it in the log are applied to it, and the result is compared with the live
+ * state. `max` is how long to wait for FOLLOWING_BYTES of such commands, and `step` is the polling interval.
  */
 const FOLLOWING_MILLIS = { max: 2000, step: 20 };
 
@@ -29,8 +29,8 @@ export interface Captured extends Pick<ExpectedBehaviour, 'stateHash' | 'answers
   readonly described: Described;
   readonly blocks: readonly Uint8Array[];
   /**
-   * The hash of the live state after FOLLOWING_BYTES of further commands. Equals `stateHash` if `blocks` are reused
-   * from an earlier verified snapshot.
+   * The hash of the live state after FOLLOWING_BYTES of further commands. If `blocks` come from a snapshot that is
+   * already verified (see `verifiedBlocks`), no further commands are needed, and this equals `stateHash`.
    */
   readonly later: StateHash;
 }
@@ -64,7 +64,7 @@ export class SmallState {
   /**
    * Copies the live state, and collects what is needed to verify the copy. Resolves with null if:
    * - the state is too large or too slow to copy;
-   * - the empty query that is used for verification might kill the live state machine (see `#survives`);
+   * - EMPTY_QUERY, whose answer helps to verify the copy, might crash the live state machine (see `#survives`);
    * - too few commands follow to verify the copy.
    */
   async capture(copies: Copies): Promise<Captured | null> {

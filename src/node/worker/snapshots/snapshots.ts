@@ -34,8 +34,8 @@ import { SnapshotStorage } from './storage.ts';
 import { SnapshotAttempt } from './take-snapshot.ts';
 
 /**
- * A snapshot normally pauses between its steps. It stops pausing if the log grows by this fraction of
- * `snapshotLogBytes` while the snapshot is being taken.
+ * Work on a snapshot normally pauses between its steps. It runs without pauses once the log has grown, since the work
+ * began, by this fraction of the option `snapshotLogBytes`.
  */
 const URGENT_GROWTH = 1 / 4;
 
@@ -88,11 +88,12 @@ export class Snapshots {
   async take(queries: readonly Uint8Array[] = []): Promise<Snapshot> {
     this.#check();
     const isUnsure = (await catchUp(this.#worker)) !== null;
+    // After a leader on another version of Node.js, snapshots may be refused until the new leader has taken over.
     if (this.#guard.isUnconfirmed) await this.#stateHashWriter?.awaitTakeOver();
     const snapshot = await this.#takeNext(queries);
     if (!isUnsure) return snapshot;
-    // No leader could confirm that this worker had all acknowledged writes, perhaps because the scribes' disks were
-    // full. The snapshot may have freed disk space, so try again.
+    // No leader could confirm that this worker had all acknowledged writes, so the snapshot may lack some. The cause
+    // may have been full disks on the scribes. The snapshot lets them free space, so a second try may succeed.
     const reason = await catchUp(this.#worker);
     if (reason === null) return await this.#takeNext(queries);
     const message = `a snapshot up to entry ${snapshot.id.index} was stored, but it may not include all acknowledged writes (${reason.message}); take another snapshot once the cluster has a working leader`;
@@ -101,8 +102,9 @@ export class Snapshots {
 
   /**
    * Resolves with a new, verified snapshot. A leader delegates the work to another worker if it can, and otherwise
-   * calls `takeHere`. `bytes` estimates how much must be read to rebuild the state. It determines the other worker's
-   * time limit.
+   * calls `takeHere`.
+   * @param bytes The estimated size of the last snapshot and the log after it. The other worker must read that much,
+   * so its time limit grows with this size.
    */
   async order(bytes: number, takeHere = (): Promise<Snapshot> => this.take()): Promise<Snapshot> {
     this.#check();
@@ -132,7 +134,10 @@ export class Snapshots {
     });
   }
 
-  /** Calls `use` with a temporary copy of the live state, the one that serves clients. */
+  /**
+   * Calls `use` with a temporary copy of the live state, which is the state that serves clients. The copy is rebuilt
+   * from the last snapshot and the log if possible, and is otherwise cloned from the live state.
+   */
   withCopy<T>(use: (copy: Shadow) => Promise<T>): Promise<T> {
     return this.#forDryRun(async (copies) => {
       this.#check();
@@ -184,7 +189,7 @@ export class Snapshots {
 
   #check(): void {
     const { host, driver } = this.#worker;
-    // Committed entries are missing. An operator must decide which log is right, and a snapshot would preempt that.
+    // If committed entries are missing, an operator must decide which log is right. A snapshot would preempt that.
     if (driver.core.missingEntry !== null) throw driver.notLeader();
     if (host.canSnapshot) return;
     const message = `${host.machineName} cannot take snapshots, because it does not implement \`snapshot\` and \`restore\`; its state can only be rebuilt from the whole log`;
@@ -295,6 +300,7 @@ const ALLOWED_MILLIS = 10_000;
 const BYTES_PER_SECOND = 4 * 1024 * 1024;
 /** If the leader finishes first, it does not ask the slow learner again for this long. */
 const SHUNNED_MILLIS = 600_000;
+/** A learner is sent the leader's recent queries, to verify its snapshot with. Larger queries are left out. */
 const MAX_QUERY_BYTES = 4096;
 
 /**
@@ -334,7 +340,10 @@ class Delegation {
     }
   }
 
-  /** Returns the addresses of the ready learners that compute the same state, those with the fewest failures first. */
+  /**
+   * Returns the addresses of the learners that are ready, and sure to compute the same state as this worker. Learners
+   * with fewer failed snapshots come first.
+   */
   async #eligibleLearners(): Promise<string[]> {
     const { peers, learners, host } = this.#worker;
     for (const [address, until] of this.#shunned) if (until <= systemClock.now()) this.#shunned.delete(address);

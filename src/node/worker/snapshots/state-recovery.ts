@@ -3,8 +3,8 @@
  * cannot be restored, the worker restarts and tries the next older snapshot. The last resort is to replay the log from
  * its first entry, if a scribe still has that entry.
  *
- * The first scribe to answer may be far behind and offer only an old snapshot. So if that snapshot is unusable, the
- * worker gives up only after enough scribes have confirmed that no newer snapshot exists.
+ * The first scribe to answer may be far behind and offer only an old snapshot. So when the state machine fails to
+ * restore a snapshot, that failure is reported only after enough scribes have confirmed that no newer snapshot exists.
  */
 
 import { pause, systemClock } from '../../../base/clock.ts';
@@ -26,8 +26,8 @@ import type { StateHost } from '../running-worker.ts';
 import { restoreFrom } from './restore.ts';
 
 /**
- * Interval at which all scribes are probed again. If no snapshot that reaches `StateRecoveryOptions.needs` is found
- * within the first interval, that requirement is dropped.
+ * The interval at which all scribes are probed again while no state is loaded. The worker may prefer a snapshot that
+ * covers a certain index (`StateRecoveryOptions.needs`). From the first repeated probe on, it no longer requires that.
  */
 const AGAIN_MILLIS = 1000;
 /** Errors that are caused by this worker or its state machine. Reading from another scribe would not help. */
@@ -61,7 +61,7 @@ interface Restoring {
 
 export class StateRecovery {
   readonly #options: StateRecoveryOptions;
-  /** Scribes for which no usable snapshot or full log was found. They are ignored until the next round of probes. */
+  /** Scribes whose reply led to neither a usable snapshot nor a full log. They are ignored for up to AGAIN_MILLIS. */
   readonly #useless = new Set<PeerKey>();
   #needs: Index;
   #isBusy = false;
@@ -130,9 +130,9 @@ export class StateRecovery {
   }
 
   /**
-   * Asks the leader for a fresh snapshot if the leader runs another major version of Node.js. Replaying the leader's
-   * commands under this worker's version could give different results. Asks at most once, and not at all if this worker
-   * has restarted to load a particular snapshot.
+   * Asks the leader for a fresh snapshot if the leader runs another major version of Node.js. This worker then need not
+   * replay the leader's commands, which could give different results under its own version. Asks at most once. Does not
+   * ask if this worker has restarted in order to load a particular snapshot (`needs`).
    */
   async #askLeader(address: string): Promise<void> {
     const { access, host, needs } = this.#options;
@@ -201,7 +201,8 @@ export class StateRecovery {
         );
       }
       log.warn({ index: snapshot.id.index, error: error.message }, 'a snapshot could not be fetched from the scribes');
-      // The state machine is partly restored and cannot be reused. Throw after a pause, so that the worker restarts.
+      // The state machine is partly restored and cannot be reused, so throw, which restarts the worker. The pause keeps
+      // the restarts from becoming a busy loop.
       await pause(AGAIN_MILLIS);
       throw error;
     } finally {
@@ -210,8 +211,9 @@ export class StateRecovery {
   }
 
   /**
-   * Returns whether a scribe has an untried snapshot that is newer than `failed`. A verified snapshot is stored on a
-   * quorum. So this keeps asking until it finds one, or until fewer than a quorum of scribes have failed to answer.
+   * Returns whether a scribe has an untried snapshot that is newer than `failed`. Every verified snapshot is stored on
+   * a quorum of scribes. So as long as the scribes that do not answer could form a quorum, they may be hiding a newer
+   * snapshot, and this method keeps asking.
    */
   async #isSuperseded(failed: Snapshot, { message }: ScriptoriumError): Promise<boolean> {
     const { access, log, unusable, whereIs } = this.#options;

@@ -22,8 +22,8 @@ export class SnapshotStorage {
   }
 
   /**
-   * Calls `verify`, which stores and verifies a snapshot, and then marks that snapshot as verified on the scribes. From
-   * then on, the scribes may drop the entries that the snapshot covers.
+   * Makes one attempt. The callback `verify` must store a snapshot and verify it. This method then marks that snapshot
+   * as verified on the scribes, which from then on may drop the entries that it covers.
    */
   static async marking(
     worker: RunningWorker,
@@ -41,8 +41,8 @@ export class SnapshotStorage {
         throw new ScriptoriumError('SNAPSHOT_REFUSED', 'an operator has just skipped an entry; take a new snapshot');
       const { scribes, quorum } = storage.#members;
       // The snapshot may refer to out-of-line values that exist only in the log. So before the scribes may drop that
-      // log, they must be told to keep those values. The tally knows only the entries since this worker's start.
-      // Earlier values were already kept for the snapshot from which this worker started.
+      // log, they must be told to keep those values. `driver.tally` knows only the values that were committed since
+      // this worker started. That is enough: earlier values were kept for the snapshot from which the worker started.
       const { lastOutOfLineEntry } = driver.tally;
       if (lastOutOfLineEntry !== null)
         await withPeers(options.access, scribes, signal, (links) =>

@@ -44,9 +44,9 @@ export class SnapshotAttempt {
   }
 
   /**
-   * Resolves with a verified snapshot of all that this worker has applied. If `captured` is given, the snapshot is made
-   * from that ready-made copy of a small state instead (small-state.ts). Rejects with SNAPSHOT_REFUSED if the
+   * Resolves with a verified snapshot of all that this worker has applied. Rejects with SNAPSHOT_REFUSED if the
    * verification fails.
+   * @param captured - A small state that was already serialized (small-state.ts). If given, it becomes the snapshot.
    */
   async run(captured?: Captured): Promise<Snapshot> {
     try {
@@ -64,8 +64,9 @@ export class SnapshotAttempt {
       return await this.#copies.withRebuilt((rebuilt) => this.#storeCopy(rebuilt));
     } catch (error) {
       if (!(error instanceof NoCopy)) throw error;
-      // If the live state differs from the state rebuilt from the log, only the leader may snapshot its live state,
-      // because clients have seen the answers of that state. A learner's snapshot could spread a wrong state.
+      // If the live state differs from the state rebuilt from the log, one of the two is wrong. The leader may still
+      // snapshot its live state, because clients have seen the answers of that state. A learner may not, because its
+      // snapshot could spread a wrong state.
       if (error.cause instanceof CopyDiffers && driver.core.role !== 'leader')
         throw new ScriptoriumError(
           'SNAPSHOT_REFUSED',
@@ -94,8 +95,9 @@ export class SnapshotAttempt {
   }
 
   /**
-   * Stores a snapshot of the live state, and applies no entries while doing so. To record the expected answers, it uses
-   * only queries that the live state has recently answered, because any other query might crash the state machine.
+   * Stores a snapshot of the live state, and applies no entries while doing so. Also records the answers to some
+   * queries, for the verification. It asks only queries that the live state has recently answered, because any other
+   * query might crash the state machine that serves clients.
    */
   async #storeLive(): Promise<Stored> {
     const { live, worker } = this.#copies;
@@ -130,9 +132,9 @@ export class SnapshotAttempt {
   }
 
   /**
-   * Returns the function for `ExpectedBehaviour.later`, which gives a hash of the live state at an index after the
-   * snapshot. The hash is taken once: at the function's first call, or when another FOLLOWING_BYTES of commands have
-   * been committed, whichever comes first.
+   * Returns the function for `ExpectedBehaviour.later`. The verification applies the commands that follow the snapshot
+   * to the restored state, and needs a later hash of the live state to compare with. That hash is taken once: at the
+   * function's first call, or when another FOLLOWING_BYTES of commands have been committed, whichever comes first.
    */
   #later(): () => Promise<StateHash> {
     const { driver } = this.#copies.worker;

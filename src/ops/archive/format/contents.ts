@@ -1,6 +1,7 @@
 /**
  * Encodes and decodes the content of archive objects: segments, snapshot heads, snapshot parts and bundles. A data blob
- * needs no encoding. envelope.ts then adds checksums or encryption. The decoders throw BAD_FRAME or BAD_BATCH.
+ * needs no encoding. The encoders return several byte arrays for the caller to concatenate, which avoids copying large
+ * ones here. envelope.ts then adds checksums or encryption. The decoders throw BAD_FRAME or BAD_BATCH.
  */
 
 import { MAX_BATCH_BYTES } from '../../../core/limits.ts';
@@ -37,7 +38,7 @@ export interface Segment {
   readonly batches: readonly Batch[];
   /**
    * The ids of all data blobs that these entries commit, and possibly of others. An id is listed even if an earlier
-   * segment lists it too. Segments from different leaders can overlap, so a reader may never read that earlier segment.
+   * segment lists it too, because a reader may skip that segment: segments from different leaders can overlap.
    */
   readonly dataBlobs: readonly number[];
 }
@@ -89,7 +90,6 @@ const SNAPSHOT_HEAD = struct({
 const PART = repeated(bytes(u32, SNAPSHOT_BLOCK_BYTES), PART_BLOCKS);
 const BUNDLE = struct({ meta: META, bytes: rest });
 
-/** Like the other encoders, returns pieces for the caller to concatenate, which avoids copying large pieces here. */
 export const encodeSegment = ({ batches, dataBlobs }: Segment): Uint8Array[] => [
   DATA_BLOBS.encode(dataBlobs),
   ...batches.map((batch) => batch.bytes),

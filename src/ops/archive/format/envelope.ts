@@ -1,9 +1,12 @@
 /**
- * The envelope is the outer format of every archive object. It splits the content into blocks of 64 KiB, and protects
- * each block with a checksum, or seals (encrypts and authenticates) it if the archive has a key.
+ * The envelope is the outer format of every archive object: a head, followed by the content in blocks of 64 KiB. Each
+ * block is protected by a checksum. If the archive has a key, each block is *sealed* instead: it is encrypted, and
+ * protected by an authentication tag.
  *
  * The checksum or tag of a block also covers the object's name and the block's number, so a block in the wrong place
  * fails its check. A range of blocks can be read and checked without the head. The last block is always shorter than a
+ * full one, and may be empty. So an object that was cut off between two blocks is detected too. See also
+ * docs/internals/archive-format.md.
  * full one, and may be empty, so a truncated object is detected too. See also docs/internals/archive-format.md.
  *
  *    head:          8 bytes "SARCHIVE"; u32 version = 1; 16 bytes id of the key, or zeros; u32 checksum of the head
@@ -118,7 +121,10 @@ export class Envelope {
     throw new ScriptoriumError('WRONG_KEY', `${this.#name} in the archive ${has}, but ${given}${remedy}`);
   }
 
-  /** Returns the stored range of the blocks that hold a range of the content, and the first such block's number. */
+  /**
+   * Says what to read in order to get `length` bytes of the content from `offset` on. Returns the range of the stored
+   * object that has the blocks with those bytes, and the number of the first of these blocks.
+   */
   locate(offset: number, length: number): { offset: number; length: number; firstBlock: number } {
     const firstBlock = Math.floor(offset / BLOCK_BYTES);
     const start = this.#offsetOf(firstBlock);
@@ -139,15 +145,16 @@ export class Envelope {
   }
 
   /**
-   * Returns the content of one block, or null if its check fails. `first` is all stored blocks of the current read.
-   * Only the nonce at its start is used.
+   * Returns the content of one block, or null if its check fails.
+   * @param block The block's number.
+   * @param first The stored bytes from the first block of this read on. Only that block's nonce is used.
    */
   #open(bytes: Uint8Array, block: number, first: Uint8Array): Uint8Array | null {
     if (this.#secret === null) {
       const content = bytes.subarray(0, -SUM_BYTES);
       return u32At(bytes, content.length) === this.#sumOf(content, block) ? content : null;
     }
-    // An object that was written twice has a new nonce the second time. Refuse a mix of blocks from both writes.
+    // All blocks of one write have the same nonce, and a second write of the object has another. Refuse a mix of both.
     if (Buffer.compare(bytes.subarray(0, NONCE_BYTES), first.subarray(0, NONCE_BYTES)) !== 0) return null;
     const decipher = createDecipheriv(CIPHER, this.#secret, vectorOf(bytes, block), { authTagLength: TAG_BYTES });
     const content = decipher.setAuthTag(bytes.subarray(-TAG_BYTES)).update(bytes.subarray(NONCE_BYTES, -TAG_BYTES));

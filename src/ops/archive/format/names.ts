@@ -36,7 +36,10 @@ export interface SnapshotName {
 
 const digits = (number: number): string => String(number).padStart(16, '0');
 
-/** Returns a segment's key. It begins with the last index, so a listing can start at the segment with a given entry. */
+/**
+ * Returns a segment's key. The key begins with the segment's last index. A listing that skips all numbers below n
+ * therefore starts with the segment that holds entry n.
+ */
 export const segmentKey = ({ firstIndex, lastIndex, firstMillis, lastMillis }: SegmentName): string =>
   FOLDERS.segments + [lastIndex, firstIndex, lastMillis, firstMillis].map(digits).join('-');
 
@@ -58,9 +61,9 @@ export const lastIn = (name: SegmentName | SnapshotName): number => ('index' in 
 const reversed = (number: number): number => Number.MAX_SAFE_INTEGER - Math.max(0, Math.floor(number));
 
 /**
- * Returns the key of the pointer (an empty object) which records that a restore can start from the snapshot at `index`.
- * With index 0, the pointer refers to the segment that holds entry 1 instead. A pointer is written after its target,
- * and deleted before its target.
+ * Returns the key of a pointer, which is an empty object whose key names a place from which a restore can start. That
+ * place is the snapshot at `index`, or the segment that holds entry 1 if `index` is 0. A pointer is written after its
+ * target, and deleted before its target.
  */
 export const startKey = (index: number): string => FOLDERS.byIndex + digits(reversed(index));
 
@@ -74,7 +77,10 @@ export const pointerKeys = ({ index, millis }: Pick<SnapshotName, 'index' | 'mil
   `${FOLDERS.byTime}${digits(reversed(millis))}-${digits(reversed(index))}`,
 ];
 
-/** Returns the arguments for listing the pointers to snapshots up to `until`, newest first. By default, lists all. */
+/**
+ * Returns the arguments for `Store.list` that list the pointers to snapshots at or before `until`, newest first.
+ * Without `until`, the pointers to all snapshots are listed.
+ */
 export const beforePointersUntil = (
   until: { readonly index: number } | { readonly millis: number } = { index: Number.MAX_SAFE_INTEGER },
 ): [folder: string, startAfter: string] =>

@@ -35,8 +35,8 @@ const STEP_KEYS = 1000;
 /**
  * Yields the keys that the base makes unnecessary, in groups (steps) that must be deleted in order.
  *
- * A restore starts from a snapshot, or from the segment with entry 1. Such an object is yielded before the objects that
- * a restore from it would need. So if the deletion is interrupted, whatever still looks restorable can be restored.
+ * A restore starts from a snapshot, or from the segment with entry 1. Such a starting point is deleted before the
+ * objects that a restore from it would need. So if the deletion is interrupted, every remaining starting point works.
  *
  * To save requests, the listing of each folder stops soon after it has passed the base.
  */
@@ -46,7 +46,10 @@ export async function* replacedBy(
   nowMillis: number,
 ): AsyncGenerator<string[], void> {
   const { index, millis } = name;
-  /** Groups the keys to delete into steps. `classify` returns null for a key that it cannot parse. */
+  /**
+   * Groups the keys to delete into steps. `classify` returns a key's `Verdict` (see the end of this file), or null if
+   * it cannot parse the key.
+   */
   async function* steps(objects: AsyncIterable<StoredObject>, classify: (key: string) => Verdict | null) {
     const keys: string[] = [];
     for await (const { key, writtenMillis } of objects) {

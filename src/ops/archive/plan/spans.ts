@@ -1,7 +1,7 @@
 /**
- * Computes which ranges of the log an archive can restore, and which entries are missing. The only input is the names
- * of its snapshots and segments (objects that hold consecutive entries). This module does no I/O, so it cannot see
- * damage.
+ * Computes which ranges of the log an archive can restore, and which entries are missing. It works only from the names
+ * of the archive's snapshots and segments, which say which indexes each object covers. This module reads no object, so
+ * it cannot detect damage.
  */
 import type { SegmentName, SnapshotName } from '../format/names.ts';
 
@@ -43,8 +43,8 @@ export interface Hole {
 export const endOf = ({ lastIndex, lastMillis }: SegmentName): Point => ({ index: lastIndex, millis: lastMillis });
 
 /**
- * Returns a function that works like `coverAfter`, but sorts the segments only once for many calls. Each call must pass
- * an index beyond the last segment that the previous call yielded.
+ * Returns a function that works like `coverAfter`, but sorts the segments only once for many calls. The function never
+ * goes back in the sorted list, so each call must pass a higher index than any that the previous call has covered.
  */
 function coverer(segments: readonly SegmentName[]): (index: number) => Generator<SegmentName, void> {
   const sorted = segments.toSorted((one, other) => one.firstIndex - other.firstIndex);

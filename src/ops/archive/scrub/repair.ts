@@ -1,6 +1,9 @@
 /**
  * Rewrites damaged or missing objects of an archive from the copies that the scribes still have. The scrubber
  * (scrubber.ts) finds such objects and calls this class. Nothing is ever deleted here.
+ *
+ * A segment here is an archive segment. The id of a data blob is the index of the log entry that opened it, which is
+ * why this file compares ids with indexes.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -39,8 +42,9 @@ export class ArchiveRepair {
   }
 
   /**
-   * Rewrites a data blob. `bytes` is the minimum size that the state needs, if known. A shorter copy is refused,
-   * because a scribe that missed the end of a data blob does not know that its copy is incomplete.
+   * Rewrites a data blob. A scribe that missed the end of a data blob does not know that its copy is incomplete, so the
+   * length must be checked. `bytes` is the minimum size that the state needs, and a shorter copy is refused. Without
+   * `bytes`, the reader consults enough scribes to be sure that it has the end.
    */
   async dataBlob(id: number, bytes?: number): Promise<void> {
     const parts = await (await this.#scribes.dataBlobReader())(id, bytes === undefined);
@@ -67,8 +71,9 @@ export class ArchiveRepair {
   }
 
   /**
-   * Rewrites a starting point for restores that has disappeared from the archive: the snapshot at `index`. If `index`
-   * is 0, rewrites the log from entry 1 up to the archive's first remaining segment, but not beyond the entry `end`.
+   * Rewrites a starting point for restores that has disappeared from the archive. That is the snapshot at `index` or,
+   * if `index` is 0, the beginning of the log. The log is rewritten from entry 1 up to the archive's first remaining
+   * segment, but not beyond the entry `end`.
    */
   async start(index: Index, end: Index): Promise<void> {
     if (index === 0) {
@@ -97,7 +102,8 @@ export class ArchiveRepair {
       const last = batches.at(-1)!;
       after = { index: lastIndex(last), term: last.term };
       // A segment lists the data blobs that its entries commit. The original list is lost, so list every data blob that
-      // these entries could have committed.
+      // these entries could have committed. Of those opened before `first`, only the newest MAX_LATER_DATA_BLOBS
+      // qualify, because a data blob is abandoned if that many later ones are opened before it is committed.
       const { live } = await this.#dataBlobsAt(first - 1, after.index);
       const dataBlobs = [
         ...live.filter((id) => id < first).slice(-MAX_LATER_DATA_BLOBS),

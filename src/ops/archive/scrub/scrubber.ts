@@ -3,7 +3,8 @@
  * object is rewritten from the scribes (repair.ts) and read again. An object that cannot be repaired is recorded as a
  * fault. The leader scrubs slowly in the background (service/maintenance.ts), and an operator can scrub at full speed.
  *
- * In this file a segment is an archive object with consecutive log entries, and a hole is a range of missing entries.
+ * In this file a segment is an archive object with consecutive log entries, and a hole is a range of missing entries. A
+ * pointer is an empty object whose key names a place from which a restore can start: a snapshot, or entry 1.
  */
 
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
@@ -32,7 +33,7 @@ const MAX_FAULTS = 10_000;
  * that this process has no permission to read the object, or that the object is on a bad disk.
  */
 const MAX_READS = 5;
-/** The least number of segment names that are listed to check whether a hole has been filled. */
+/** To check whether a hole has been filled, at least this many segment names are listed, even beyond the hole. */
 const MAX_NAMES = 1000;
 
 /** The policy for throttling and retrying the requests of a scrub. */
@@ -55,8 +56,8 @@ interface Item<Content> {
   /** The id of the data blob, if the item is a data blob. */
   readonly dataBlob?: number;
   /**
-   * Set if a pointer object still refers to the item. Retention deletes a pointer before the item that it refers to. So
-   * if such an item is missing, it was lost, and not deleted by retention.
+   * Set if a pointer still refers to the item. Retention deletes the pointer first, and the item afterwards. So if such
+   * an item is missing, retention has not deleted it: it was lost.
    */
   readonly hasPointer?: true;
   read(effort: Effort): Promise<Content>;
@@ -176,7 +177,8 @@ export class Scrubber {
 
   /**
    * Finds and repairs the loss of a snapshot, or of the log's first segment. `pass` cannot see such a loss: in a
-   * listing it looks like a deletion by retention. This method detects it by the pointer object that is left behind.
+   * listing it looks like a deletion by retention. But a loss leaves the object's pointer behind, so this method looks
+   * for pointers whose target is missing.
    */
   async starts(effort: Effort): Promise<void> {
     const { archive, signal, archivedIndex } = this.#parts;
@@ -364,8 +366,8 @@ function* logOf({ start, next, segments }: Generation): Generator<SegmentName | 
     yield name;
     end = Math.max(end, name.lastIndex);
   }
-  // A hole that ends at a snapshot is probably a gap: the scribes dropped the entries before they were archived. Such a
-  // hole is reported only during the first day after the snapshot.
+  // A hole that ends at a snapshot is probably not damage: the scribes dropped those entries before they were archived
+  // (a gap). Such a hole is reported only during the first day after the snapshot.
   if (next !== null && end > 0 && end < until)
     yield { firstIndex: end + 1, lastIndex: until, untilMillis: next.millis + DAY_MILLIS };
 }

@@ -3,9 +3,9 @@
  * different store on each host, and credentials and keys may differ too. This matters most with tiering, where the
  * archive may hold the only copy of a data blob.
  *
- * Each learner writes a mark to its store: an empty object named after the learner's incarnation. It periodically
- * checks that the mark exists, tries a read, and reports the result in its status. If the leader finds a learner's mark
- * in its own store, the two workers share that store.
+ * Each learner writes a mark to its store: an empty object named after the learner's incarnation. The learner
+ * periodically checks that the mark exists, tries a read, and reports the result in its status. The leader looks for
+ * each learner's mark in the leader's own store. If the mark is there, the two workers share that store.
  */
 
 import { periodicJob } from '../../../base/alarms/periodic-job.ts';
@@ -49,9 +49,9 @@ export class ArchiveAccessCheck {
   }
 
   /**
-   * Resolves with true if every worker that the scribes know of can read the leader's store. The leader calls this
-   * before it lets data blobs become cold. Resolves with false if a worker cannot read the store or does not answer.
-   * Once the result has been false for GRACE_POLLS poll intervals, rejects instead with STORE_FAILED and the reason.
+   * Returns whether every worker that the scribes know of can read the leader's store. The leader calls this before it
+   * lets data blobs become cold. A worker that does not answer counts as unable to read. Once the answer has been false
+   * for `GRACE_POLLS * POLL_MILLIS`, this method rejects instead, with STORE_FAILED and the reason.
    */
   async check(setting: ArchiveSetting): Promise<boolean> {
     const { scribeStatuses, workerId } = this.#worker;
@@ -72,8 +72,9 @@ export class ArchiveAccessCheck {
   }
 
   /**
-   * Reacts to a change of role or configuration. A new learner tests the store immediately. Until that test succeeds,
-   * no data blob can become cold, so scribes with full disks cannot free space by deleting data blobs.
+   * Reacts to a change of role or configuration. A new learner tests the store now, without waiting for the next poll.
+   * This is urgent because no data blob can become cold until the test succeeds, and scribes with full disks may be
+   * waiting to delete cold data blobs.
    */
   changed(): void {
     const url = this.#worker.isLeader() ? undefined : this.#worker.configuration().archive?.url;
@@ -110,8 +111,8 @@ export class ArchiveAccessCheck {
     const mayOpen = setting !== undefined && keyState(setting, this.#own) !== 'missing';
     let why: string | null = null;
     if (mayOpen && leads) {
-      // Compare only learners that can reach a store, because the others raise their own alarm. Ignore errors here,
-      // because the uploader reports it if the leader cannot reach the store.
+      // Look only for the marks of learners that can reach a store, because the others raise their own alarm. An error
+      // means that the leader cannot reach the store. It is ignored here, because the uploads to the archive report it.
       const reachable = (await this.#learners()).filter((peer) => archiveStats(peer)?.isReachable);
       why = await this.#describeUnsharedStore(setting, reachable).catch(() => null);
     } else if (mayOpen)

@@ -34,7 +34,10 @@ import { Uploader } from './uploader.ts';
 import { isLockedBy } from './writer-lock.ts';
 
 const RETRY_MILLIS = 250;
-/** For this long after a start, a missing archive raises no alarm, since the first leader has yet to configure it. */
+/**
+ * For this long after the worker starts, it raises no alarm about an archive that is in its options but not yet in the
+ * cluster's configuration. The first leader needs some time to add it there.
+ */
 const CONFIGURING_MILLIS = 10_000;
 /** How long a planned stop waits for the last upload. A new leader may first have to wait for the writer lock. */
 const FLUSH_MILLIS = 4000;
@@ -62,7 +65,7 @@ class Archiver implements BuiltInService {
   #opened: { readonly setting: ArchiveSetting; readonly archive: Archive } | null = null;
   #uploader: Uploader | null = null;
   #failedReads: readonly { readonly dataBlob: number; readonly at: number }[] = [];
-  /** The maintenance that a read-only leader runs in place of an uploader. See `#bringDataBlobsBack`. */
+  /** Runs in place of an uploader on a leader that may only read the archive. See `#bringDataBlobsBack`. */
   #bringingBack: { readonly maintenance: ArchiveMaintenance; readonly ending: AbortController } | null = null;
   #isConfiguring = false;
   /** Why the last attempt to write this worker's archive into the configuration failed, or null. */
@@ -151,6 +154,8 @@ class Archiver implements BuiltInService {
         try {
           const archive = this.#open(setting);
           const bytes = await archive.readDataBlob(id, offset, length);
+          // A cold data blob is known to be this cluster's. A newer one can be trusted only if our leader holds the
+          // writer lock. Otherwise a copy of the cluster may have archived other content under the same id.
           if (id <= coldThrough || (await isLockedBy(archive, this.#worker.leaderIncarnation()))) return bytes;
           throw new ScriptoriumError(
             'STORE_FAILED',
@@ -178,8 +183,8 @@ class Archiver implements BuiltInService {
 
   /**
    * Starts or stops copying cold data blobs from the archive back to the scribes, on a leader with `readOnly` set. That
-   * option is for a cluster that was started from a copy of another cluster's disks, and so still refers to the
-   * original's archive. The copy must have all data blobs on its own scribes before it can stop using that archive.
+   * option is for a cluster that was cloned from another cluster's disks, and so still refers to the original's
+   * archive. The clone must have all data blobs on its own scribes before it can stop using that archive.
    */
   #bringDataBlobsBack(isWanted: boolean): void {
     const worker = this.#worker;

@@ -33,8 +33,9 @@ export interface End {
 
 /**
  * Finds the last entry that the archive can restore. A damaged object at the end is ignored, so that the caller uploads
- * its entries again. `known` is the index up to which an earlier leader has reported the archive as complete, or 0. The
- * segments before `known` usually need not be listed.
+ * its entries again.
+ * @param known - The index up to which an earlier leader has reported the archive as complete, or 0. This saves work:
+ * the search can usually start there, without listing the earlier segments.
  */
 export async function findEnd(archive: Archive, known: Index, signal: AbortSignal): Promise<End> {
   const lister = archive.lister(signal);
@@ -97,8 +98,8 @@ function nullIfDamaged(error: unknown): null {
 }
 
 /**
- * Returns the gaps that end after the time `sinceMillis`, oldest first. Every gap ends at a snapshot, so the listing
- * starts at the last snapshot before that time.
+ * Returns the gaps that end after the time `sinceMillis`, oldest first. After a gap, the archive always resumes with a
+ * snapshot. So it is enough to list the objects between two snapshots: the last one before that time, and the newest.
  */
 export async function findGaps(archive: Archive, sinceMillis: number, signal: AbortSignal): Promise<Gap[]> {
   const lister = archive.lister(signal);

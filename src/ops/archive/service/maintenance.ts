@@ -22,7 +22,10 @@ import { archiveStats, type ScrubStats } from './status.ts';
 import { type TieringParts, TieringRound, wholeCopies } from './tiering.ts';
 
 const KIBIBYTE = 1024;
-/** The read rate of each scrubbing job. A request counts as at least `minBytes`, which also limits the request rate. */
+/**
+ * The read rate of each scrubbing job. A request counts as at least `minBytes`, which also limits the request rate. A
+ * job that was idle may read in a burst what it has saved up, but it saves for at most `burstMillis`.
+ */
 const BUDGET = { bytesPerMilli: (512 * KIBIBYTE) / 1000, minBytes: 256 * KIBIBYTE, burstMillis: 30_000 };
 /**
  * The pause between two scrubbing passes: `minMillis + share * calm`, up to `maxMillis`. `calm` is the time since the
@@ -33,7 +36,10 @@ const REST = { share: 0.1, minMillis: 5000, maxMillis: 6 * 3_600_000 };
 const POLL_MILLIS = { tiering: 250, other: 5000 };
 /** The minimum time between two snapshots that are requested because of faults. Snapshots are expensive. */
 const ORDER_MILLIS = 30_000;
-/** If at least this many live data blobs are missing, `#forgetReturned` trusts a listing that shows them again. */
+/**
+ * With at least this many live data blobs missing, `#forgetReturned` checks by a listing whether they are back in the
+ * archive. If fewer are missing, each is read.
+ */
 const MANY_DATA_BLOBS = 16;
 const VERIFICATION = { tries: 8, pauseMillis: 1000 };
 
@@ -54,8 +60,9 @@ export class ArchiveMaintenance {
   /** The live data blobs that the archive should have, by id, each with its size in bytes if known. */
   #archived = new Map<number, number | undefined>();
   /**
-   * The live data blobs that were complete (no longer open for writing) at the commit index `index`. They are added to
-   * `#archived` once the log is archived up to that index.
+   * The candidates for `#archived`: the live data blobs that were complete when the commit index was `index`. The
+   * uploader stores data blobs before the entries that need them, so the archive should have these as soon as it has
+   * the log up to `index`. `#readCatalog` then adds them to `#archived`.
    */
   #awaited: { readonly index: Index; readonly ids: ReadonlySet<number> } | null = null;
   /** The ids of the live data blobs of which neither the archive nor any scribe has a good copy. */
@@ -149,9 +156,10 @@ export class ArchiveMaintenance {
   }
 
   /**
-   * Rewrites one lost segment of the log, provided that the segment before it still exists. Resolves with whether the
-   * segment is back. If it is not, the uploader uploads everything after the loss again. That is worse, because it
-   * leaves a gap if the scribes have since deleted data blobs that those entries need.
+   * Repairs the loss of the archive segment `key` by rewriting only that segment, provided that the segment before it
+   * still exists. Resolves with whether the segment is back. If it is not, the uploader falls back on uploading
+   * everything after the loss again. The fallback is worse: it leaves a gap if the scribes have since deleted data
+   * blobs that those entries need.
    */
   async repairAlone(key: string): Promise<boolean> {
     const { archive, signal } = this.#parts;
@@ -230,6 +238,7 @@ export class ArchiveMaintenance {
     for await (const _ of this.#scrubber.pass(null, effort, middle?.index ?? 0));
   }
 
+  /** Reads, and if necessary repairs, a data blob that the archive should have, unless it is a known fault already. */
   async #examineNew(id: number): Promise<void> {
     if (!this.#archived.has(id) || this.#scrubber.faults.has(dataBlobKey(id))) return;
     if ((await this.#scrubber.dataBlob(id)) === null) this.#calmSince = systemClock.now();
@@ -289,7 +298,8 @@ export class ArchiveMaintenance {
     const mayReturn = this.#hasCold || disks.some(({ missing, damaged }) => missing + damaged > 0);
     const isCrowded = disks.some(({ excessBytes }) => excessBytes);
     if (!isCrowded && !(mayReturn && systemClock.now() >= this.#listAt)) return;
-    // Wait for the state to reach the end of the log. A new leader's older state may not know all cold data blobs yet.
+    // Ask for the catalog as of the log's end. A new leader may not have applied the whole log yet, and its catalog
+    // could then lack some cold data blobs.
     const catalog = await this.#readCatalog(worker.tailIndex());
     if (catalog === null) return;
     if (isCrowded && (await this.#parts.holdsWriterLock())) await this.#noteUploaded(catalog);

@@ -2,10 +2,16 @@
  * Uploads the data blobs and bundles that a snapshot or a segment (an archive object with consecutive log entries)
  * refers to. The uploader writes the segment or snapshot only afterwards, so everything in the archive can be restored.
  *
- * The hard part is to know which data blobs are needed, because only the state machine understands the commands. The
- * leader can ask the state machine for a catalog of the data blobs that are live (needed now) or open (still growing,
- * or not yet committed by a command). All other data blobs are dead. A catalog describes only the present, so
- * `DataBlobTable` derives from successive catalogs which data blobs an earlier entry may need.
+ * The hard part is to know which data blobs are needed, because only the state machine understands the commands. A data
+ * blob goes through up to three stages:
+ * - Open: the data blob is still growing, or waits for the command that "commits" it. Here, to commit a data blob means
+ *   to make it part of the state.
+ * - Live: the data blob is committed, and the state needs it.
+ * - Dead: the data blob will never be needed again.
+ *
+ * The leader can ask the state machine for a catalog, which lists the open and the live data blobs. But a catalog
+ * describes only the present, and the uploader works on earlier entries. So `DataBlobTable` derives from successive
+ * catalogs which data blobs an earlier entry may need.
  */
 
 import { pause } from '../../../base/clock.ts';
@@ -30,8 +36,8 @@ export interface PrerequisiteParts {
   readonly scribes: StoredHistory;
   readonly signal: AbortSignal;
   /**
-   * Returns the index up to which archiving is complete. Each data blob that was dead at that index is either archived
-   * or not needed.
+   * Returns the index up to which archiving is complete. The scribes may have deleted the data blobs that were dead at
+   * that index. This does no harm, because each of them is either archived or not needed.
    */
   since(): Index;
 }
@@ -43,7 +49,8 @@ export class Prerequisites {
   /** The ids of the archived data blobs that a later segment or snapshot may still need. */
   readonly #dataBlobs: Set<number>;
   /**
-   * The ids in `#dataBlobs` that were seen in a listing of the store, but never read. A crash may have truncated them.
+   * The ids in `#dataBlobs` that are known only from a listing of the archive store. A crash may have truncated these
+   * objects, so each is read once before a segment relies on it.
    */
   readonly #unread: Set<number>;
   #learning: Promise<unknown> = Promise.resolve();
@@ -91,9 +98,11 @@ export class Prerequisites {
   }
 
   /**
-   * Updates the table with the data blobs that were committed up to `index`. Calls run one at a time. The answer must
-   * come from the code that is in force at `index`, so the call first waits until the entry `upgradedAt` is applied.
-   * There must be no code upgrade between `upgradedAt` and `index`.
+   * Fetches a catalog, and updates the table with the data blobs that were committed up to `index`. Calls run one at a
+   * time.
+   *
+   * @param upgradedAt The catalog must come from the code that is in force at `index`. So the worker first waits until
+   *   it has applied this entry. There must be no code upgrade between this entry and `index`.
    */
   #learn(upgradedAt: Index, index: Index): Promise<void> {
     const { worker, scribes, since } = this.#parts;
@@ -103,6 +112,8 @@ export class Prerequisites {
       const table = this.#table;
       const known = table.through;
       if (!table.hasUnnoted(catalog)) return table.learn(catalog, []);
+      // A catalog does not list data blobs that have already died, so ask the scribes for theirs. `deleted` is the
+      // catalog by which a scribe has deleted data blobs. It must not cover any that the archive may still need.
       const found = await scribes.dataBlobIds((deleted) => deleted.index <= since() || !table.hasUnnoted(deleted));
       this.#table.learn(catalog, [...found, ...catalog.live, ...(known === 0 ? this.#dataBlobs : [])]);
     };
@@ -114,8 +125,8 @@ export class Prerequisites {
   /** Uploads the data blobs that the archive lacks. Settles only after all uploads end, so retries do not pile up. */
   async #putDataBlobs(ids: readonly number[]): Promise<void> {
     const { worker, archive, scribes, signal } = this.#parts;
-    // Skip cold data blobs, which were archived before. If one has been lost since, repairing it is the scrubber's job,
-    // and must not hold up the archiving of the log.
+    // Skip cold data blobs: the archive already has a verified copy of each. If such a copy has been lost since, the
+    // archive's scrubber must repair it. That loss must not hold up the archiving of the log.
     const { coldThrough = 0 } = worker.configuration();
     const wanted = ids.filter((id) => id > coldThrough && !this.#dataBlobs.has(id));
     if (wanted.length === 0) return;
@@ -148,8 +159,8 @@ const NEVER = Number.POSITIVE_INFINITY;
 /**
  * The known lifetime of one data blob. Its id is the index of the entry that opened it.
  *
- * A segment needs only the data blobs that its entries commit. It does not need a data blob merely because its
- * out-of-line values are stored there, since the segment contains those values itself.
+ * Only the segment whose entries commit the data blob needs it. A segment that merely adds out-of-line values to the
+ * data blob does not, because that segment contains the values itself.
  */
 interface DataBlob {
   readonly id: number;
@@ -182,7 +193,7 @@ export class DataBlobTable {
     return this.#open.some((id) => id <= index);
   }
 
-  /** Returns whether the catalog may cover closed data blobs that are not in this table yet. */
+  /** Returns whether a data blob that is not in this table yet may have been closed by the time of the catalog. */
   hasUnnoted({ through, open }: DataBlobCatalog): boolean {
     return through > this.#through || this.#open.some((id) => id <= through && !open.includes(id));
   }
@@ -197,6 +208,8 @@ export class DataBlobTable {
       .filter((id) => isNew(id) && !catalog.open.includes(id))
       .sort((one, other) => one - other);
     for (const [position, id] of added.entries()) {
+      // A data blob is committed before MAX_LATER_DATA_BLOBS later ones are opened, or never. That can give a tighter
+      // bound than the catalog's index.
       const committedBy = Math.min(catalog.index, added[position + MAX_LATER_DATA_BLOBS] ?? NEVER);
       this.#dataBlobs.push({ id, committedBy, deadFrom: NEVER });
     }

@@ -10,7 +10,7 @@ import { BufferPool } from '../../../base/buffer-pool.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { type Batch, type EntryId, type Index, isStub, lastIndex } from '../../../core/types.ts';
 
-/** A segment is due for upload when its first batch has waited `DUE_MILLIS`, or when `DUE_BYTES` are waiting. */
+/** A segment is due for upload when its first batch has waited `DUE_MILLIS`, or its batches total `DUE_BYTES`. */
 export const DUE_MILLIS = 900;
 const DUE_BYTES = 6 * 1024 * 1024;
 /** A segment can grow to about this size while the previous segment is still being uploaded. */
@@ -42,8 +42,8 @@ export class Tail {
   }
 
   add(batch: Batch): void {
-    // A new leader may still hold stubs from its time as a learner. A stub lacks its content, so it is left out, and
-    // the uploader reads the complete batch from the scribes.
+    // A new leader may still hold stubs from its time as a learner: bulk batches without their content. A stub is left
+    // out, and the uploader reads the complete batch from the scribes.
     if (isStub(batch)) return;
     const { length } = batch.bytes;
     const before = this.#waiting.at(-1);

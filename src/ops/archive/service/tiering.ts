@@ -6,9 +6,13 @@
  * the archive's copy, and then allows the scribe to delete its own copy. An earlier verification never counts: the
  * leader verifies again before every deletion. The leader also brings back data blobs that no scribe has.
  *
- * The cold mark (`coldThrough` in the configuration) is the id up to which data blobs are cold. Scribes need not have a
- * cold data blob. Data blobs above the mark are warm. A data blob is live while the state needs it. Apart from the
- * mark, which is in the log, nothing here has to survive a change of leader.
+ * Terms used in this file:
+ *
+ * - A data blob is live while the state needs it.
+ * - It is cold if its id is at most the cold mark (`coldThrough` in the configuration). Scribes need not have it.
+ * - It is warm if its id is above the cold mark. Every scribe must keep it.
+ *
+ * Apart from the cold mark, which is in the log, nothing here has to survive a change of leader.
  */
 
 import { allEnded, Semaphore } from '../../../base/concurrency.ts';
@@ -34,7 +38,10 @@ import type { Scrubber } from '../scrub/scrubber.ts';
 const STEP = { dataBlobs: 64, bytes: 256 * 1024 * 1024 };
 /** A verification holds two copies of a data blob in memory, so few run concurrently. */
 const VERIFICATIONS_AT_ONCE = 2;
-/** How many evicted data blobs are looked up in the store. If none of them is found, it must be the wrong store. */
+/**
+ * To check that the store is the right one, up to this many data blobs that were evicted earlier are looked up in it.
+ * If none of them is found, it is the wrong store.
+ */
 const SAMPLED_DATA_BLOBS = 16;
 
 export interface TieringParts {
@@ -45,9 +52,9 @@ export interface TieringParts {
   readonly scrubber: Scrubber;
   readonly signal: AbortSignal;
   /**
-   * Resolves with whether this leader holds the archive's writer lock. A clone of this cluster may hold it instead. In
-   * that case the archive may have different data blobs under the same ids, and the clone's retention would delete the
-   * data blobs of this cluster.
+   * Resolves with whether this leader holds the archive's writer lock. If a clone of this cluster holds it instead,
+   * nothing may be evicted: the archive may have the clone's data blobs under the same ids, and the clone's retention
+   * would delete the data blobs of this cluster.
    */
   holdsWriterLock(): Promise<boolean>;
   /** Resolves with whether every worker can read the archive. If not, it may also reject with the reason. */
@@ -55,8 +62,10 @@ export interface TieringParts {
 }
 
 /**
- * Counts the scribes that have an intact copy of a data blob that is at least `bytes` long. Pass the size that the
- * state needs, because a scribe that missed the end of a data blob does not know that its copy is incomplete.
+ * Counts the scribes that have an intact and complete copy of the data blob `id`.
+ *
+ * @param bytes - The size that the state needs. A shorter copy does not count. The size must come from the caller,
+ * because a scribe that missed the end of a data blob does not know that its copy is incomplete.
  */
 export const wholeCopies = (holders: readonly DataBlobHolder[], id: number, bytes = 1): number =>
   holders.map(({ dataBlobs }) => dataBlobs.get(id)).filter((copy) => copy?.isWhole === true && copy.size >= bytes)
@@ -120,8 +129,8 @@ export class TieringRound {
   }
 
   /**
-   * Frees space on the `crowded` scribes. Verifies the archive's copies of their oldest data blobs, raises the cold
-   * mark, and then allows the scribes to delete those data blobs.
+   * Frees space on the `crowded` scribes, which are those that want to free some. Verifies the archive's copies of
+   * their oldest data blobs, raises the cold mark, and then allows the scribes to delete those data blobs.
    */
   async #evict(crowded: readonly DataBlobHolder[]): Promise<void> {
     const { worker, scribes } = this.#parts;
@@ -272,8 +281,8 @@ export class TieringRound {
     const { worker, setting, signal } = this.#parts;
     signal.throwIfAborted();
     if (through === 0 && this.#coldThrough === 0) return false;
-    // Request the mark even if it is unchanged. The configuration that set it may not be committed yet, and only the
-    // answer to the request shows that it is.
+    // Request the mark even if the current configuration already has it. That configuration may not be committed yet,
+    // and scribes may delete data blobs only under a committed mark. A successful request shows that it is committed.
     return await worker.markCold(setting, through).then(
       () => true,
       (error: ScriptoriumError) => (error.code === 'CHANGE_REFUSED' ? false : Promise.reject(error)),

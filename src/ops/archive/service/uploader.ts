@@ -7,9 +7,9 @@
  * The uploader has no durable state of its own: the next leader finds the end of the archive in the store, and
  * continues from there.
  *
- * The work is divided into runs. A run starts at the current end of the archive. It ends if the store loses objects, or
- * if the scribes have dropped data that is not archived yet. In the latter case the next run starts at a newer
- * snapshot, which leaves a gap.
+ * The work is divided into runs. A run starts at the current end of the archive, and ends in one of two cases:
+ * - The store has lost objects. The next run finds the end of what is left, and uploads the rest again.
+ * - The scribes have dropped data that is not archived yet. The next run starts at a newer snapshot, leaving a gap.
  */
 
 import { NOTABLE_MILLIS } from '../../../base/alarms/kinds.ts';
@@ -34,16 +34,19 @@ import { DUE_MILLIS, SEGMENT_BYTES, Tail } from './tail.ts';
 import { WRITER_LOCK_MILLIS, WriterLock } from './writer-lock.ts';
 
 const POLL_MILLIS = 1000;
-/** To resume after a gap, the uploader may request a snapshot. Snapshots are costly, so requests are this far apart. */
+/** To resume after a gap, the uploader may request a snapshot. That is costly, so it does so at most this often. */
 const ORDER_MILLIS = 30_000;
 /** Retention runs hourly. Its first run comes sooner, because a leader may not last for an hour. */
 const PRUNE_MILLIS = { first: 60_000, next: 3_600_000 };
 /**
  * A restore must read every segment after its snapshot, so a new snapshot is requested after about this many segments
- * (an hour of steady writes). A large state is costlier to save, so the threshold rises to `SEGMENTS_FOR_PART` segments
- * for each 8 MiB of the last snapshot, if that is more.
+ * (an hour of steady writes).
  */
 export const SNAPSHOT_SEGMENTS = 4000;
+/**
+ * A large snapshot is costlier to take, and so is requested less often. A snapshot is archived in parts of 8 MiB, and
+ * the uploader waits for at least this many segments per part. For example, after 80 MiB it waits for 10,000 segments.
+ */
 const SEGMENTS_FOR_PART = 1000;
 const MAX_GAPS = 16;
 const WATCH_MILLIS = 5000;
@@ -64,13 +67,17 @@ export class Uploader {
   readonly #worker: BuiltInContext;
   readonly #own: OwnArchive;
   readonly #stopping = new AbortController();
+  /** The newest committed batches, buffered in memory until they are uploaded. */
   readonly #tail = new Tail(systemClock);
   readonly #scribes: StoredHistory;
   readonly #attempts: Attempts;
   readonly #readers: Readers;
   #archive: Archive | null = null;
   #writerLock: WriterLock | null = null;
-  /** Shared by all runs, because it must copy cold data blobs back to the scribes even while no run can start. */
+  /**
+   * Scrubs and repairs archived objects, and moves cold data blobs. It does not belong to a run, because it must copy
+   * cold data blobs back to the scribes even while no run can start.
+   */
   #maintenance: ArchiveMaintenance | null = null;
   /** The last entry that can be restored. Null until the end of the archive has been found. */
   #index: Index | null = null;
@@ -220,7 +227,8 @@ export class Uploader {
     this.#snapshotParts = end.snapshot?.parts ?? 0;
     this.#snapshotMillis = end.startMillis;
     this.#index = end.id.index;
-    // If the scribes have dropped entries, resume at a snapshot. Skip this if another leader has since archived them.
+    // If the scribes have dropped data that the archive still lacks, resume at a snapshot. The archive may no longer
+    // lack that data, because another leader may have uploaded it since.
     if (end.id.index <= this.#lostAfter) return await this.#beginAtSnapshot(archive, end, signal);
     return [this.#newRun(archive, end, 0, signal), end.id];
   }
@@ -260,8 +268,8 @@ export class Uploader {
     const from = last + 1;
     const to = index - 1;
     logger.info({ index }, 'the archive begins at a snapshot');
-    // A gap lies between two archived entries. An archive that has lost everything has no gap, and so that loss
-    // needs an alarm of its own.
+    // An archive that has lost all its objects begins again at this snapshot. That is not reported as a gap, because a
+    // gap lies between two archived entries. So the loss needs an alarm of its own.
     if (last === 0 && this.#hasLostObjects)
       this.#worker.alarms.raise(LOST_HISTORY, `the archive was lost, and begins again at entry ${index}`, {
         forMillis: NOTABLE_MILLIS,
@@ -399,6 +407,7 @@ export class Uploader {
    */
   async #snapshotIfDue(): Promise<void> {
     const millis = this.#lastMillis - (this.#snapshotMillis ?? this.#lastMillis);
+    // This estimates the number of segments since the snapshot: about one per DUE_MILLIS, but at most one per entry.
     const segments = Math.min(millis / DUE_MILLIS, (this.#index ?? 0) - this.#snapshotIndex);
     const isDue =
       millis >= DAY_MILLIS || segments >= Math.max(SNAPSHOT_SEGMENTS, SEGMENTS_FOR_PART * this.#snapshotParts);
@@ -433,14 +442,18 @@ export class Uploader {
   }
 }
 
-/** Tracks a few objects that must exist. If one is missing, the store was emptied or rolled back to an older copy. */
+/**
+ * Tracks a few objects of the archive that must exist, called canaries. If a canary is missing, the store was emptied
+ * or rolled back to an older copy.
+ */
 class CanaryObjects {
   /** The key of the object from which a restore of the latest state would start. Retention never deletes it. */
   #first: string | null;
+  /** The key of the object at the end of the archive. */
   #last: string | null;
   /**
-   * The value of `#last` at the previous check. This is the key to look for, because a newer object may have been
-   * written after the loss, and would then exist anyway.
+   * The value of `#last` at the previous check. The next check looks for this key and not for `#last`, because `#last`
+   * may have been written after a loss, and would then exist despite the loss.
    */
   #lastBefore: string | null;
 
@@ -455,7 +468,10 @@ class CanaryObjects {
     this.#last = key;
   }
 
-  /** Records an uploaded snapshot. It replaces the older canaries, because retention may now delete older objects. */
+  /**
+   * Records an uploaded snapshot. It becomes `#first`, because retention may now delete older objects.
+   * @param isAtEnd - Whether no entry after the snapshot is archived yet.
+   */
   putSnapshot(key: string, isAtEnd: boolean): void {
     this.#first = key;
     if (isAtEnd) this.#last = key;

@@ -8,8 +8,8 @@
  * 2. A leader writes only while the object called the writer lock contains its incarnation. It rereads the lock every
  *    second.
  * 3. A leader that overwrites another leader's lock waits before it writes anything else. If the previous holder is
- *    still running, the holder takes the lock back, appends a random entry to its own log, and archives that entry. The
- *    other cluster's log can never contain that entry, so rule 1 keeps the other cluster out from then on.
+ *    still running, it takes the lock back during that wait. It then appends a random entry to its own log, and
+ *    archives that entry. The newcomer's log can never contain that entry, so rule 1 keeps it out from then on.
  *
  * Safety does not depend on timing, which decides only which cluster wins. If both clusters ever write, both detect it,
  * and readers of the archive refuse objects that contradict each other.
@@ -32,8 +32,11 @@ import {
 import { sleep } from './attempts.ts';
 
 /**
- * The holder rereads the lock every `read` ms, and trusts what it has read for `trust` ms. A leader that takes over the
- * lock waits `wait` ms before writing. That is longer than `trust`, so the previous holder notices the takeover first.
+ * Times in milliseconds:
+ * - `read`: how often the holder rereads the lock.
+ * - `trust`: how long after such a read the holder may still write.
+ * - `wait`: how long a leader that takes over the lock waits before it writes. This is longer than `trust`, so the
+ *   previous holder notices the takeover first.
  */
 export const WRITER_LOCK_MILLIS = { read: 1000, trust: 2000, wait: 3000 };
 /**
@@ -44,7 +47,10 @@ const REFUSED_MILLIS = 5000;
 const SCAN_MILLIS = 5000;
 /** Listing a large folder is slow, so scans are spaced to take at most this share of the time. */
 const SCAN_SHARE = 0.02;
-/** A scan compares only this many of the newest objects. That suffices, because diverged logs never match again. */
+/**
+ * A scan compares only this many of the newest segments, and of the newest snapshots. That suffices, because two logs
+ * that have diverged never match again.
+ */
 const COMPARED_OBJECTS = 4;
 
 export const OTHER_HISTORY: AlarmKind = {
@@ -84,7 +90,11 @@ export class WriterLock {
   /** An object that does not match this cluster's log. However old it becomes, it blocks writing until deleted. */
   #foreign: Name | null = null;
 
-  /** `archive` must have been opened without `beforeWrite` as its guard. Aborting `signal` closes `archive`. */
+  /**
+   * @param archive - A connection for the lock's own requests. Its writes must not be guarded by `beforeWrite`, unlike
+   * the leader's other writes to the archive.
+   * @param signal - Aborting it closes `archive`.
+   */
   constructor(worker: BuiltInContext, scribes: StoredHistory, archive: Archive, signal: AbortSignal) {
     this.#worker = worker;
     this.#scribes = scribes;
@@ -102,7 +112,8 @@ export class WriterLock {
     if (this.#wasRefused) await sleep(REFUSED_MILLIS, this.#signal);
     this.#scanFrom = [end, end];
     await this.#scan();
-    // Try twice. A delayed write by the previous leader can look as if a running rival had taken the lock back.
+    // Try twice. If the store carries out the previous leader's last write of the lock late, the first attempt fails as
+    // if a running rival had taken the lock back.
     this.#isHeld ||= (await this.#tryTake()) || (await this.#tryTakeAgain());
     if (!this.#isHeld) throw this.#refusal('another cluster with the same id is writing to the archive');
     await this.confirm();
@@ -118,7 +129,7 @@ export class WriterLock {
   }
 
   /**
-   * Rereads the lock, and restores it if it was overwritten. The holder calls this every second. Rejects like `take`.
+   * Rereads the lock, and takes it back if it was overwritten. The holder calls this every second. Rejects like `take`.
    */
   confirm(): Promise<void> {
     this.#confirming ??= this.#confirm().finally(() => {
@@ -225,15 +236,16 @@ export class WriterLock {
   }
 
   /**
-   * Returns whether an archived entry is in this cluster's log. Times and bytes are compared as well as terms, because
-   * a clone of a running virtual machine continues in the same term.
+   * Returns whether an archived entry is in this cluster's log. Equal terms are not enough, because a clone of a
+   * running virtual machine continues in the same term. So timestamps and bytes are compared too.
    */
   async #isOwn({ index, term, millis, bytes }: Entry): Promise<boolean> {
     if (index > this.#worker.tailIndex()) return false;
     const own = await this.#scribes.batchAt(index, this.#signal);
     if (own !== null)
       return own.term === term && own.timestampMillis === millis && Buffer.compare(own.bytes, bytes ?? own.bytes) === 0;
-    // The scribes have dropped this part of the log. Accept the entry unless one of their snapshots contradicts it.
+    // The scribes have dropped this part of the log. Accept the entry unless one of their snapshots contradicts it. A
+    // snapshot at the same index must have the same term and timestamp, and a later one must not have a lower term.
     return (await this.#scribes.snapshots()).every(({ id, timestampMillis }) =>
       id.index === index ? id.term === term && timestampMillis === millis : id.index < index || id.term >= term,
     );
@@ -249,8 +261,8 @@ export class WriterLock {
 
 /**
  * Returns whether the leader with this incarnation holds the writer lock. If it does not, a copy of the cluster may be
- * writing to the archive, and may use the same ids for different data blobs. Only the archive's cold data blobs are
- * then known to belong to this leader's cluster. Rejects with STORE_FAILED if the store fails.
+ * writing to the archive, and may use the same ids for different data blobs. The caller may then trust only the cold
+ * data blobs in the archive to be its own cluster's. Rejects with STORE_FAILED if the store fails.
  */
 export const isLockedBy = async (archive: Archive, leader: string | null): Promise<boolean> =>
   (await holderOf(archive)) === leader;

@@ -19,8 +19,8 @@ const NAMES_PER_READ = 256;
  */
 const PAGE_KEYS = 16;
 /**
- * The maximum number of keys that one pass of a listing returns. Directories are unordered, so each pass must read all
- * names to find the lowest keys that are not yet listed.
+ * A listing works in passes, to bound its memory. Each pass returns the lowest keys that are not yet listed, at most
+ * this many. Directories are unordered, so each pass must read all names.
  */
 const PASS_KEYS = 500_000;
 
@@ -140,8 +140,9 @@ export class FolderStore implements Store {
    * it may not have fsynced them.
    */
   async #makeDirectory(path: string): Promise<void> {
-    // Never recreate a directory that was seen before, and create no other if the first one seen is gone. The network
-    // share is then probably unmounted, and the objects would end up on the local disk under the mount point.
+    // If a directory that was seen before is gone, the network share is probably unmounted. A directory created now
+    // would be on the local disk, under the mount point. So never recreate a known directory, and before creating a new
+    // one, check that the first known directory still exists.
     if (this.#durable.has(path)) return;
     const [known] = this.#durable;
     if (known !== undefined) await stat(known);

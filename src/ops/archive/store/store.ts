@@ -1,7 +1,7 @@
 /**
- * The interface of a store: the S3 bucket (s3.ts) or folder (folder.ts) that holds an archive's objects. It needs no
- * conditional write, rename or append, so any S3 server can provide it. open.ts picks the implementation for a URL, and
- * requests.ts gives both implementations their deadlines and errors.
+ * The interface of a store: the S3 bucket (s3.ts) or folder (folder.ts) that holds an archive's objects. The interface
+ * has no conditional write, rename or append, so any S3 server can provide it. open.ts picks the implementation for a
+ * URL, and requests.ts gives both implementations their deadlines and errors.
  */
 
 export interface StoredObject {

@@ -32,7 +32,10 @@ import { lastListed } from './route.ts';
 import { verifyArchive } from './verify.ts';
 
 export interface ExportOptions {
-  /** The key file. Its key encrypts the export, and also decrypts the cluster's archive if that is encrypted. */
+  /**
+   * The file with the key that encrypts the export. If data blobs must be read from the cluster's own archive, and that
+   * archive is encrypted, the same key must decrypt it.
+   */
   readonly keyFile?: string | undefined;
   readonly progress?: (step: string, share: number) => void;
 }
@@ -131,12 +134,13 @@ async function chooseSnapshot(
 /**
  * Reads a data blob from the scribes or from the cluster's archive, and falls back to the other source if that is safe.
  *
- * A cold data blob is read from the archive first. The scribes with complete copies may have deleted them, and a scribe
- * that missed the last bytes does not know that its copy is incomplete. So the scribes are a safe fallback only if
- * every quorum includes a scribe that still has a copy.
+ * A cold data blob is read from the archive first, because scribes may delete their copies. A quorum of scribes stored
+ * the whole blob, but any other scribe may lack the last bytes without knowing it. So the scribes are a safe fallback
+ * only if the remaining copies must include one from that quorum: copies > scribes - quorum.
  *
  * Any other data blob is read from the scribes first. The archive is a safe fallback only if this cluster's leader
- * holds its writer lock. Otherwise a copy of the cluster may have stored a different data blob under the same id.
+ * holds the archive's writer lock. Otherwise a clone of this cluster may be writing to the archive, and may have stored
+ * a different data blob under the same id.
  */
 async function readDataBlob(
   id: number,

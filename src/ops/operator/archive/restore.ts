@@ -1,10 +1,15 @@
 /**
  * Restores a cluster: fills the directories of a new cluster's first scribes from an archive, before any server runs.
  *
- * The new log is a copy of the old one up to the chosen moment, except that every configuration names the new members.
- * After that moment, the indexes jump ahead, so that no index of the old cluster is reused (../offline/index-jump.ts).
+ * The operator chooses the moment to restore. The new log is a copy of the old one up to that moment, except that every
+ * configuration names the new members. After that moment, the indexes jump ahead, so that no index of the old cluster
+ * is reused (../offline/index-jump.ts).
+ *
  * If the scribes are on several hosts, the first host makes all decisions and records them in the cluster file. The
  * other hosts restore with that file, and so produce an identical log.
+ *
+ * Data blobs normally go to the new scribes. If they are too large for the disks and tiering is on, they go to the new
+ * cluster's own archive instead. That is called a cold restore.
  *
  * This folder holds the operator's tools for archives, built on src/ops/archive. route.ts chooses and reads the objects
  * that lead to a moment, and overlaps.ts detects conflicting histories. verify.ts, repair.ts and export.ts implement
@@ -55,8 +60,7 @@ export interface RestoreOptions {
   readonly withoutLostDataBlobs?: boolean | undefined;
   readonly format?: FormatOptions;
   /**
-   * The new cluster's own archive. With tiering, it receives the data blobs if the disks are too small for them. Used
-   * only on the first host.
+   * The new cluster's own archive, which receives the data blobs in a cold restore. Used only on the first host.
    */
   readonly own?: { readonly setting: ArchiveSetting; readonly archive: Archive } | undefined;
   /**
@@ -146,8 +150,8 @@ async function lateSkips(
   signal?: AbortSignal,
 ): Promise<Index[]> {
   const end = snapshots.find((name) => name.index >= index)?.index ?? Number.POSITIVE_INFINITY;
-  // Also read the archive segment just after that snapshot. A worker obeys a skip entry before it applies the entries
-  // up to it, so the snapshot may lie between the poison entry and its skip entry.
+  // Also read the archive segment just after that snapshot. A worker can skip a poison entry before it has applied the
+  // log up to the skip entry, so the snapshot may lie between the two entries.
   const names = coverAfter(segments, index).filter(({ firstIndex }) => firstIndex <= end + 1);
   const skipped = new Set<Index>();
   let done = 0;
@@ -161,9 +165,11 @@ async function lateSkips(
 }
 
 /**
- * Returns points near the end of the archive, which the index jump must go beyond. Every jump is at least MIN_JUMP
- * long, so it passes the entries that closely follow the newest snapshot anyway. Only the archive segments beyond that
- * distance are listed. They exist if the old cluster has made an index jump of its own.
+ * Returns points near the end of the old archive, which the new cluster's index jump must pass.
+ *
+ * The exact end is not needed. Every jump is at least MIN_JUMP long, so a jump from the newest snapshot also passes the
+ * entries that closely follow that snapshot. Only the archive segments that lie farther ahead are listed. They exist if
+ * the old cluster has made an index jump of its own.
  */
 async function endsOf(
   archive: Archive,
@@ -179,8 +185,8 @@ async function endsOf(
 }
 
 /**
- * Returns the total size of a snapshot's data blobs and of later data blobs up to the id `end`. The snapshot's data
- * blobs are looked up one by one, because a listing could include years' worth of dead data blobs between their ids.
+ * Returns the total size of the data blobs that a snapshot needs, and of later data blobs up to the id `end`. The ids
+ * up to `through` are looked up one by one, because a listing of that range could include years of dead data blobs.
  */
 async function dataBlobBytes(archive: Archive, { live, through }: SnapshotDataBlobs, end: Index, signal?: AbortSignal) {
   let sum = 0;
@@ -239,7 +245,7 @@ class RestoreAttempt {
   readonly #warnings: string[] = [];
   #isDead = (_id: number): boolean => false;
   #isCold = false;
-  /** In a cold restore (see `#placeDataBlobs`), the data blob that is being rebuilt from out-of-line values. */
+  /** In a cold restore, the data blob that `#gatherOutOfLineValue` is rebuilding from the values in the log. */
   #open: { readonly id: number; readonly parts: Uint8Array[] } | null = null;
   #last: EntryId = ORIGIN;
   #millis = 0;
@@ -315,15 +321,16 @@ class RestoreAttempt {
   }
 
   /**
-   * In a cold restore, adds a batch's out-of-line value to the data blob that is being rebuilt for the new archive. The
-   * old archive may have its newest values only in the log. Copying the log is not enough to keep them, because the new
-   * scribes ignore values that belong to cold data blobs.
+   * In a cold restore, adds a batch's out-of-line value to the data blob that is being rebuilt for the new archive.
+   *
+   * The newest out-of-line values may be only in the old archive's log, and not yet in any of its data blobs. Copying
+   * the log does not preserve them, because the new scribes ignore values that belong to cold data blobs.
    */
   async #gatherOutOfLineValue({ kind, place, bytes }: Batch): Promise<void> {
     if (kind !== 'outOfLineValue' || place === undefined || place.length === 0) return;
     if (place.dataBlob !== this.#open?.id) await this.#putOpenDataBlob();
-    // The log may start in the middle of a data blob, so pad the start with zeros. The padding is never read: if the
-    // snapshot needs the earlier values, the whole data blob was already copied, and `#open` is discarded.
+    // The copied log may lack the first values of this data blob, so fill their place with zeros. The zeros are never
+    // read: if the snapshot needs those values, the whole data blob was already copied, and `#open` is discarded.
     this.#open ??= { id: place.dataBlob, parts: [Buffer.alloc(place.offset)] };
     this.#open.parts.push(Buffer.from(bytes.subarray(STUB_BYTES, STUB_BYTES + place.length)));
   }
@@ -333,8 +340,8 @@ class RestoreAttempt {
     const { own, signal } = this.#parts.options;
     this.#open = null;
     if (open === null || this.#dataBlobs.has(open.id)) return;
-    // If the data blob is lost and the log has only its later values, store nothing. Otherwise readers would get the
-    // zero padding in place of the earlier values.
+    // `parts[0]` is the zero padding. If the data blob is lost and the log lacks its first values, store nothing.
+    // Otherwise readers would get the zeros in place of those values.
     if (this.#lostDataBlobs.has(open.id) && open.parts[0]!.length > 0) return;
     await own?.archive.putOnlyCopy(open.id, open.parts, signal);
     this.#dataBlobs.add(open.id);

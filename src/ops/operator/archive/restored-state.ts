@@ -15,9 +15,9 @@ import { along } from './history.ts';
 import type { Restored } from './restore.ts';
 
 /**
- * Calls `use` with a function that queries the restored state, and stops the state machine afterwards. The state
- * machine `builtIn` is used if the history has no bundle. Rejects with CODE_MISSING, STATE_MACHINE_FAILED, or an error
- * from reading the archive.
+ * Calls `use` with a function that queries the restored state, and stops the state machine afterwards. Rejects with
+ * CODE_MISSING, STATE_MACHINE_FAILED, or an error from reading the archive.
+ * @param builtIn The state machine to run if the restored history names no code of its own.
  */
 export async function withRestoredState<T>(
   archive: Archive,

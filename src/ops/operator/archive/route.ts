@@ -23,19 +23,20 @@ type TakeDataBlobs = (ids: readonly number[]) => Promise<ScriptoriumError | null
 
 export class Route {
   readonly until: Until;
-  /** The listing of the generation that contains the moment. */
+  /** The listing of the generation (the part of the archive from one snapshot to the next) that contains the moment. */
   readonly generation: Generation;
   /** The errors of the damaged or missing objects that the route has had to avoid. */
   readonly faults: ScriptoriumError[] = [];
   readonly #archive: Archive;
   readonly #signal: AbortSignal | undefined;
+  /** The snapshots and segments that the route may use: those listed so far, without those found to be unreadable. */
   #usable: Restorable;
   /** The snapshot at which the listing in `#usable` begins. Null if it begins at the start of the archive. */
   #earliest: SnapshotName | null;
 
   /**
-   * Lists the archive and returns the route to `until`. By default, `until` is the last entry in the listing, even if
-   * the newest objects are damaged. The route then fails instead of restoring an older state.
+   * Lists the archive and returns the route to `until`. By default, `until` is the last entry in the listing. If the
+   * objects with that entry turn out to be damaged, the route fails instead of restoring an older state.
    */
   static async to(archive: Archive, until: Until | undefined, signal?: AbortSignal): Promise<Route> {
     return new Route(archive, await archive.lister(signal).generationAt(until), until, signal);
@@ -85,9 +86,10 @@ export class Route {
   }
 
   /**
-   * Yields the batches that follow the entry `after`, one segment at a time. `start` is the snapshot that the caller
-   * began with, or null. If entries are missing or damaged, or objects disagree, throws an error that suggests another
-   * moment.
+   * Yields the batches up to the moment, one segment at a time. If entries are missing or damaged, or if two objects
+   * disagree about an entry, throws an error that suggests another moment.
+   * @param start - The snapshot that the caller began with, or null if it began without one.
+   * @param after - The last entry that the caller already has.
    */
   async *log(
     start: SnapshotName | null,
@@ -126,7 +128,7 @@ export class Route {
     if (first === undefined) return batches;
     if (first.firstIndex !== last.index + 1 || first.term < last.term)
       return new ScriptoriumError('CORRUPT', `the batch at ${first.firstIndex} does not follow entry ${last.index}`);
-    // A data blob's id is the index of the entry that opened it, so these batches need no data blob with an id > `end`.
+    // A data blob's id is the index of the entry that opened it. Batches that end at `end` thus need no higher id.
     const end = lastIndex(batches.at(-1)!);
     return (await takeDataBlobs?.(segment.dataBlobs.filter((id) => id <= end))) ?? batches;
   }

@@ -43,7 +43,7 @@ export async function verifyArchive(archive: Archive, { progress }: VerifyOption
   const check = new ArchiveCheck(archive);
   const endMillis = newest.segments.at(-1)?.lastMillis ?? newest.start?.millis ?? 0;
   let startMillis: number | undefined;
-  // Progress is measured by the entries' timestamps and not by their indexes, because indexes jump after a restore.
+  // Progress is measured by the entries' timestamps. Indexes would mislead, because a restore can skip many of them.
   const reached = (millis: number): void => {
     startMillis ??= millis - 1;
     progress?.('checking the archive', Math.min(1, (millis - startMillis) / Math.max(1, endMillis - startMillis)));
@@ -81,7 +81,10 @@ class ArchiveCheck {
   /** The data blobs of the newest snapshot that has passed its check so far. */
   #newest: SnapshotDataBlobs = { through: 0, live: [] };
   #passed: Restorable = { segments: [], snapshots: [] };
-  /** The names in the previous generation. Generations overlap, and an object should be checked only once. */
+  /**
+   * The objects of the previous generation, which need no second check. Successive generations have objects in common,
+   * such as the snapshot between them.
+   */
   #seen = new Set<SegmentName | SnapshotName>();
   #lastListed = 0;
   readonly #checked = { segments: 0, snapshots: 0, dataBlobs: 0 };

@@ -5,8 +5,8 @@
  * Reading the log is not enough. A call that a client has retried can be in the log twice, and only one of the two
  * entries takes effect. Workers detect such repeats with their table of client sessions. So the feed runs the same
  * session code as a worker (see `CommandReader`). To start in the middle of the log, the feed must first load that
- * table from a snapshot. `Feed` chooses the starting point, and chooses a new one if the scribes drop entries that it
- * still needs.
+ * table from a snapshot. The class `Feed` chooses the starting point, and chooses a new one if the scribes drop entries
+ * that the feed still needs.
  */
 
 import { pause } from '../../../base/clock.ts';
@@ -153,7 +153,7 @@ export async function* committedCommands(options: CommittedOptions): AsyncGenera
 
 /** The point at which the feed starts reading. */
 interface Beginning {
-  /** Knows the sessions as of the entry `reader.last`. Reading starts after that entry. */
+  /** Has the table of client sessions as of the entry `reader.last`. Reading starts after that entry. */
   readonly reader: CommandReader;
   /** The snapshot to pass to `onSnapshot` if wanted commands were dropped; otherwise null. */
   readonly replacement: CommittedSnapshot | null;
@@ -170,7 +170,7 @@ class Feed {
   #from: Index | undefined;
   /**
    * The last entry that the caller had read before this feed started. If the cluster was restored since then, this
-   * entry may be lost (see `whyLost`).
+   * entry may be lost, and the feed then throws (see `whyLost`).
    */
   #knownIndex: Index;
   /** The last entry to read: the commit index at the start, or infinity for a live feed. Undefined until known. */
@@ -255,9 +255,9 @@ class Feed {
   }
 
   /**
-   * Tries to start from a snapshot that already includes the entry `from`. This skips the entries from `from` to the
-   * end of the snapshot, which is harmless if none of them is a command. They may be state hashes, for example. Returns
-   * null if one of them may be a command.
+   * Tries to start from a snapshot that already includes the entry `from`. The entries from `from` to the snapshot's
+   * last entry are then skipped. That is harmless if they are all entries such as state hashes, which the feed does not
+   * yield. Returns null if one of them may be a command, or if the snapshot cannot be read.
    */
   async #beginAfter(snapshot: Snapshot, scribes: readonly string[], from: Index): Promise<Beginning | null> {
     const { since, signal } = this.#options;
@@ -332,8 +332,8 @@ class Feed {
     const scribes = answers.map(({ address }) => address);
     const snapshots = (await listSnapshots(this.#access, scribes, signal)).map(({ snapshot }) => snapshot);
     // Find the newest snapshot that lies before the wanted commands, and whose following entries some scribe still has.
-    // Ignore a scribe whose committed entries end before the log of the most advanced scribe begins, because there
-    // would be a gap between the two logs.
+    // `earliest` is the index after which the scribes' logs have every entry. It ignores a scribe whose committed
+    // entries end before the log of `furthest` begins, because there would be a gap between those two logs.
     const current = answers.filter(({ status }) => status.commitIndex >= logStart.index);
     const earliest = Math.min(...current.map(({ status }) => status.logStart.index));
     const before = snapshots.find(
@@ -428,8 +428,8 @@ class CommandReader {
 
   /**
    * Loads the table of sessions from the start of a snapshot, and returns the blocks that were read. With `isWhole` it
-   * reads all blocks. Otherwise it reads only as far as the table, whose length is unknown: it tries to decode the
-   * table after 1, 2, 4, 8 … blocks, and stops when that succeeds.
+   * reads all blocks. Otherwise it stops soon after the end of the table. The table's length is not known in advance,
+   * so it tries to decode the table after 1, 2, 4, 8 … blocks, until that succeeds.
    */
   async restore(snapshot: Snapshot, source: AsyncIterable<Uint8Array>, isWhole: boolean): Promise<Uint8Array[]> {
     const blocks: Uint8Array[] = [];

@@ -53,8 +53,8 @@ async function advance(reading: Reading, commitIndex: number): Promise<void> {
   } catch (error) {
     if (!isScriptoriumError(error) || (error.code !== 'UNREACHABLE' && error.code !== 'BEYOND_TAIL')) throw error;
     reading.next = null;
-    // `stateAt` has checked that this log reaches the start of the comparison. So BEYOND_TAIL can only mean that the
-    // log has a different entry there.
+    // BEYOND_TAIL means that the log does not have the entry after which the comparison starts. `stateAt` has checked
+    // that the log is long enough, so the log must have a different entry at that index.
     reading.state = error.code === 'UNREACHABLE' ? 'unreachable' : 'differs';
   }
 }

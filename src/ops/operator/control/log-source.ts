@@ -102,7 +102,10 @@ const continued = ({ start, batches }: ArchivedHistory, access: Access, addresse
   },
 });
 
-/** Returns the history that the scribes keep: the oldest snapshot that reaches `logStart`, and the log after it. */
+/**
+ * Returns the history that the scribes still keep: a snapshot, and the log after it. The snapshot is the oldest one
+ * that covers all dropped entries, which are those up to `logStart`.
+ */
 async function keptHistory(
   access: Access,
   addresses: readonly string[],

@@ -61,7 +61,8 @@ export async function findLeader(contacts: Contacts, timeoutMillis = TIMEOUT_MIL
   const { scribes, workers } = contacts;
   const end = systemClock.now() + timeoutMillis;
   for (;;) {
-    // First ask the known servers which worker leads. Their answers may be out of date, so then ask the named workers.
+    // First ask the known servers which worker leads. Their answers may be out of date, so then ask each worker that
+    // they name, and each known worker, whether it leads.
     const answers = await askEach([...scribes, ...workers.map(workerAt)], contacts);
     checkAdmitted(answers);
     const addresses = new Set(
@@ -71,8 +72,8 @@ export async function findLeader(contacts: Contacts, timeoutMillis = TIMEOUT_MIL
     const leader = leaderAmong(asked.flatMap((one) => workerIn(one) ?? []));
     const at = asked.find(({ status }) => status === leader);
     if (leader !== null && at !== undefined) {
-      // If the worker shares its port with a scribe, as in a node, keep the suffix `/worker` that `workerAt` has added.
-      // Without that suffix, the address would reach the scribe.
+      // `workerAt` has added the suffix `/worker` to the address. Keep the suffix only if the worker shares its port
+      // with a scribe, as in a node, where the plain address would reach the scribe.
       const sharesPort = namesWorker(leader.leader?.address ?? '');
       return { address: sharesPort ? at.address : hostAndPort(at.address), status: leader };
     }
@@ -124,7 +125,7 @@ export interface MetScribe {
   readonly status: ScribeStatus;
 }
 
-/** Returns the configuration, with the new address of each scribe that answered at an address other than its own. */
+/** Returns the configuration with corrected addresses: each scribe in `met` has the address at which it answered. */
 function whereMet(configuration: IndexedConfiguration, met: readonly MetScribe[]): IndexedConfiguration {
   return met.reduce((known, { address, status: { scribeId, storageUuid } }) => {
     return withAddress(known, { scribeId, storageUuid, address }) ?? known;
@@ -133,7 +134,7 @@ function whereMet(configuration: IndexedConfiguration, met: readonly MetScribe[]
 
 /**
  * Checks that a scribe has moved to `address`, and returns it as a member with that address. Rejects unless the scribe
- * answers there, and the configuration in its own log names its disk.
+ * answers there, and its storage uuid is in the configuration that it reports.
  */
 export async function movedScribe(
   { scribeId, address }: Pick<ScribeMember, 'scribeId' | 'address'>,
@@ -182,8 +183,8 @@ export async function describeMembers(access: Access, configuration: IndexedConf
 export const isChanging = (configuration: IndexedConfiguration): boolean => !isStable(configuration);
 
 /**
- * Returns the scribe at `address` as a member to be added. Rejects unless that scribe is a non-voter. A scribe that is
- * already a member is accepted too, so that a change can be repeated.
+ * Returns the scribe at `address` as a member to be added. Rejects unless that scribe is waiting to join a cluster. A
+ * scribe that is already a member is accepted too, so that a change can be repeated.
  */
 export async function nonVoterAt(
   address: string,

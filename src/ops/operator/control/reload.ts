@@ -92,7 +92,10 @@ export class Reloader {
   #isSaved = false;
   #isBusy = false;
   #isStopped = false;
-  /** True if the code was upgraded, or a reload has failed, since the last call of the listener's `taken`. */
+  /**
+   * True if the next successful reload must call the listener's `taken`, even if it changes no code. That is so if the
+   * code was upgraded, or a reload has failed, since the last such call.
+   */
   #owesReport = false;
 
   /** Starts with a reload, because the files may have changed while the cluster was down. */
@@ -140,7 +143,7 @@ export class Reloader {
     const isNew = (await findLeader(this.#contacts)).status.code !== offered.hash;
     if (isNew) await upgradeCode(this.#contacts, offered);
     this.#owesReport ||= isNew;
-    // If a file was saved during this reload, the running code may be outdated. Leave the report to the next reload.
+    // If a file was saved during this reload, the running code may be outdated. Let the next reload call `taken`.
     if (this.#isSaved || !this.#owesReport) return;
     this.#owesReport = false;
     this.#listener.taken();

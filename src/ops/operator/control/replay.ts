@@ -78,7 +78,7 @@ export async function replay(
 
 /**
  * Returns the indexes of the entries that an operator has ordered the workers to skip. This takes a separate pass over
- * the log, because the order to skip an entry is logged after that entry.
+ * the log, because a skip order comes later in the log than the entry that it names.
  */
 async function skippedIn(history: History): Promise<readonly Index[]> {
   const skipped: Index[] = [];

@@ -1,6 +1,6 @@
 /**
  * Makes all workers skip a poison entry: a committed log entry that crashes every state machine that applies it. The
- * leader writes the order to skip into the log, so that all workers skip the same entry (R33).
+ * leader writes the skip order into the log, so that all workers skip the same entry (R33).
  */
 import { pause, systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError } from '../../../base/errors.ts';

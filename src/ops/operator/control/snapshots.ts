@@ -40,7 +40,10 @@ export async function findSnapshots(contacts: Contacts): Promise<readonly Asked[
   );
 }
 
-/** How often to renew the request that scribes delete no data blobs. A scribe honours one request for a minute. */
+/**
+ * During a backup, the scribes are asked not to delete data blobs. This is how often that request is renewed. A scribe
+ * honours one request for a minute.
+ */
 const RENEW_MILLIS = 5000;
 
 /** Maps the id of each data blob, in ascending order, to where it can be read. Null if no answering scribe has it. */
@@ -89,6 +92,7 @@ async function dataBlobsAt(links: readonly Peer[], enough: number, index: number
   const complete = answers.filter(({ catalog }) => catalog.index <= index);
   if (complete.length < enough) return null;
   const { found, lost } = findDataBlobs(answers, newestCatalog(complete));
+  // A data blob that no scribe lists need not be lost. A scribe with a newer catalog may have deleted it on purpose.
   if (lost.length > 0 && complete.length < answers.length) return null;
   const all = [...found.map((dataBlob) => [dataBlob.id, dataBlob] as const), ...lost.map((id) => [id, null] as const)];
   // A data blob's id is the index of the entry that opened it, so blobs with higher ids are newer than the snapshot.

@@ -82,9 +82,12 @@ export async function upgradeCode(contacts: Contacts, code: OfferedCode, replays
 }
 
 /**
- * Like `upgradeCode`, but for a rollback, whose code the usual dry run would refuse. Instead, the leader runs the query
- * `condition` with `code` on the latest state, and orders the upgrade unless the query throws. The other workers first
- * do a dry run, only to check that they can load the code. A worker that cannot load it would stop at the code upgrade.
+ * Like `upgradeCode`, but for a rollback, whose code the usual dry run would refuse. The query `condition` takes the
+ * place of that test: the leader runs the query with the code `code` on the latest state, and orders the upgrade unless
+ * the query throws.
+ *
+ * Before that, the other workers do a dry run, only to check that they can load the code. A worker that cannot load it
+ * would stop at the code upgrade.
  */
 export async function upgradeCodeIf(contacts: Contacts, code: OfferedCode, condition: Uint8Array): Promise<Snapshot> {
   const leader = await findLeader(contacts);
@@ -95,8 +98,10 @@ export async function upgradeCodeIf(contacts: Contacts, code: OfferedCode, condi
 
 /**
  * Orders a code upgrade that replays the log, and waits until the new code runs. The order restarts every worker, so
- * the leader's reply is usually lost. The function then polls the leader's status. It allows twice the time that the
- * request took, plus RESTART_MILLIS, because a restart takes about as long as the dry run within the request.
+ * the leader's reply is usually lost. The function then polls the leader's status.
+ *
+ * The leader does a dry run before it gives the order, and a restart takes about as long as that dry run. So the
+ * polling is limited to twice the time that the request took, plus RESTART_MILLIS.
  */
 async function replay(address: string, contacts: Contacts, code: OfferedCode): Promise<void> {
   const start = systemClock.now();

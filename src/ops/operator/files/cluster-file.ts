@@ -41,7 +41,7 @@ export interface ClusterFile {
   readonly quorums?: Quorums;
   /** Set if an unsafe recovery made this cluster. Acknowledged entries of the old cluster may be missing. */
   readonly recovered?: RecoveredFrom;
-  /** Set if the cluster was restored from another cluster's archive. All initial scribes need the same value. */
+  /** Set if the cluster was restored from another cluster's archive. It must be the same for all initial scribes. */
   readonly restored?: RestoredFrom;
   /** Latest known scribe addresses, recorded by membership commands. `scribes` keeps the original addresses. */
   readonly contacts?: readonly string[];
@@ -74,7 +74,7 @@ export interface RestoredFrom {
   readonly archive?: ArchiveSetting;
   /** The data blobs up to this id were restored into `archive` only, and not onto the scribes. */
   readonly coldThrough?: number;
-  /** Signatures by this cluster's certificate authority for each version of the restored code, by the code's hash. */
+  /** For each version of the restored code, a signature by this cluster's certificate authority. Keyed by code hash. */
   readonly signatures?: Readonly<Record<string, string>>;
   /** Index of the first entry of this cluster. It is higher than any index that the old cluster can have reached. */
   readonly firstIndex: number;
@@ -227,7 +227,7 @@ export function memberOf({ scribes }: ClusterFile, scribeId: ScribeId): ScribeMe
 }
 
 /**
- * Returns the entry at which a new cluster's log ends before its first leader is elected. After a restore, its index is
+ * Returns the last entry that a new cluster's log has before its first leader is elected. After a restore, its index is
  * far beyond all indexes of the old cluster, because state machines may rely on an index never being used twice.
  */
 export const firstEntry = ({ restored }: ClusterFile): EntryId =>

@@ -56,8 +56,8 @@ export function checkHealth(facts: ClusterFacts): readonly Alarm[] {
 }
 
 /**
- * Returns the worst severity among the alarms, or `good` if there are none. A rolling restart relies on this result:
- * unless a cluster is `bad`, every member counts for the quorum, so it is safe to stop the next server.
+ * Returns the worst severity among the alarms, or `good` if there are none. A rolling restart relies on this result.
+ * If it is not `bad`, then every member counts for the quorum, so it is safe to stop the next server.
  */
 export function healthOf(alarms: readonly Alarm[]): Health {
   if (alarms.some(({ severity }) => severity === 'bad')) return 'bad';

@@ -17,7 +17,10 @@ const SLOW_RATIO = 5;
 const SLOWER_MICROS = 20_000;
 /** A write that takes this long counts as a hang. Such writes also delay elections. */
 const HANG_MICROS = 1_000_000;
-/** A disk is reported if it hung in `HANGS` of the last `RECENT_INTERVALS` intervals, which last 2 s each. */
+/**
+ * A scribe reports the p99 of its writes for each interval of 2 s. Its disk counts as slow if that p99 was a hang in at
+ * least `HANGS` of the last `RECENT_INTERVALS` intervals.
+ */
 const HANGS = 5;
 const RECENT_INTERVALS = 30;
 /** Less free space than this raises a warning. */

@@ -50,7 +50,7 @@ export const foundAt = (cluster: ClusterStatus, { storageUuid, address }: Scribe
   membersIn(cluster).find((member) => member.storageUuid === storageUuid)?.address ?? address;
 
 /**
- * Extracts the code from an error text such as `NO_SPACE: …`. The code is safe to show, whereas the rest of the text
- * may quote a user's command.
+ * Extracts the code from an error text such as `NO_SPACE: …`, or `behind: …` for a server that lags. The code is safe
+ * to show, whereas the rest of the text may quote a user's command.
  */
 export const codeOf = (error: string): string => /^(?:[A-Z_]{2,}|behind)(?=:)/.exec(error)?.[0] ?? 'unknown';

@@ -16,8 +16,8 @@ const FEW_DESCRIPTORS = 1024;
 /** A server is also reported if this share of its file descriptors is in use. */
 const FULL_SHARE = 0.8;
 /**
- * A certificate is reported when less than this share of its lifetime is left. Servers renew their certificates when a
- * third is left, so by then the renewal has been failing for some time.
+ * A certificate is reported when less than this share of its lifetime is left. Servers start to renew their
+ * certificates when a third is left, so at this share the renewal has been failing for some time.
  */
 const ENDING_SHARE = 1 / 4;
 /** A certificate is always reported this long before it expires, so that it cannot expire unnoticed over a weekend. */

@@ -1,7 +1,9 @@
 /**
  * Rules of the health checker (checker.ts) for the network: whether each server answers at its known address, and
- * whether the servers can reach each other. In `brokenLinks`, `from` names the server that has failed to connect. It is
- * null if the failed connection came from the program that runs the checker.
+ * whether the servers can reach each other.
+ *
+ * The rules read the failed connections from `ClusterStatus.brokenLinks`. In each of these, `from` names the server
+ * that tried to connect. It is null if the attempt came from the program that runs the checker.
  */
 
 import type { Alarm } from '../../../base/alarms/alarms.ts';
@@ -31,9 +33,10 @@ const FEW_LOSSES = 5;
 const HERE = 'this command';
 
 /**
- * Matches the errors that result when a server hangs or has lost its network. Normally, a server that has links to
- * other servers but does not answer is reported as having a wrong address. That would be false after these errors,
- * because the links to a hung server stay open for some seconds.
+ * Matches the errors that a request gets if the server hangs or has lost its network.
+ *
+ * If a server does not answer but other servers have links to it, `alarmForSilent` concludes that it runs at another
+ * address. After one of these errors that conclusion is unsafe, because links to a hung server stay open for seconds.
  */
 const IS_SILENT = /in time|timed out|ETIMEDOUT|hang up/;
 

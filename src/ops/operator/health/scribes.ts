@@ -34,8 +34,9 @@ function typicalOf(samples: readonly number[] = []): number | null {
 }
 
 /**
- * Gets a duration for each scribe from the function `of`. If the duration of `scribe` is much longer than the median of
- * the others, returns both durations; otherwise null.
+ * Compares one scribe's latency with the median latency of the other scribes. Returns both values if the scribe is slow
+ * (see `LATER_RATIO`), and otherwise null.
+ * @param of - Returns a scribe's latency in microseconds, or null if it is unknown.
  */
 function muchLonger(facts: ClusterFacts, scribe: ScribeStatus, of: (scribe: ScribeStatus) => number | null) {
   const own = of(scribe);

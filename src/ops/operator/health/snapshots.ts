@@ -10,9 +10,9 @@ import { about, type ClusterFacts, leaderIn, scribesIn } from './facts.ts';
 import { alarm } from './kinds.ts';
 
 /**
- * A snapshot is due when the log since the last one reaches a configured size, but the log keeps growing while the
- * snapshot is taken. So a snapshot is overdue only when the log exceeds both `OVERDUE_RATIO` times that size, and that
- * size plus `OVERDUE_BYTES`.
+ * A snapshot is due when the log since the last snapshot reaches a configured size. But the log keeps growing while the
+ * snapshot is taken. So a snapshot is overdue only when the log exceeds that size by both margins: by the factor
+ * `OVERDUE_RATIO`, and by `OVERDUE_BYTES`.
  */
 const OVERDUE_RATIO = 2;
 const OVERDUE_BYTES = 16 * 1024 ** 2;

@@ -14,7 +14,7 @@ import { unmeasuredDisks } from '../health/disks.ts';
 import { type ClusterFacts, foundAt } from '../health/facts.ts';
 import { answered, type ClusterContacts, type ClusterStatus, ClusterWatch } from './cluster-status.ts';
 
-/** The pause between polls is longer than an election, so that one election cannot show in two polls. */
+/** The pause between polls is longer than an election, so that two polls cannot both see the same election. */
 const BETWEEN_POLLS_MILLIS = 2000;
 const MAX_POLLS = 4;
 

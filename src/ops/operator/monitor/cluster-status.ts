@@ -129,8 +129,8 @@ export class ClusterWatch {
       if (!('why' in answer)) answers.set(this.#onSharedPorts.has(answer) ? workerAt(address) : address, answer);
     const configuration = newestKnown(answers);
     const scribes = configuration === null ? listed : membersOf(configuration).map(({ address }) => address);
-    // Record the given worker addresses that did not answer. Skip an address that is also a scribe's: it may belong to
-    // a node that runs no worker, and recording a failure for it would keep its scribe from being queried.
+    // Record the failures of the workers that the caller named, except at an address that is also a scribe's. A node
+    // there may simply run no worker. Also, `ask` skips addresses that are in `answers`, so it would skip that scribe.
     for (const { address, answer } of replies)
       if ('why' in answer && !scribes.includes(address) && !answers.has(address)) answers.set(address, answer);
     // Scribes and workers report the workers that are connected to them. Query those workers, and then any further
@@ -193,7 +193,7 @@ interface Found {
   /** Addresses of the scribes. All other answers are those of workers. */
   readonly scribes: readonly string[];
   readonly answers: ReadonlyMap<string, Answer>;
-  /** Answers from the given scribe addresses that are not in the configuration. */
+  /** Answers from addresses that the caller listed as scribes, but that the configuration does not contain. */
   readonly elsewhere: ReadonlyMap<string, Answer>;
 }
 

@@ -19,9 +19,9 @@ interface Wait {
 const seconds = (millis: number): string => `${(millis / 1000).toFixed(1)} s`;
 
 /**
- * Returns one wait for each run of consecutive intervals in which a commit was slow. This finds outages caused by hung
- * scribes, whose links stay open, so that the history has no event for them. The times are estimates, because a leader
- * records only the longest commit of each interval.
+ * A leader's history divides time into equal intervals, and records the longest commit of each. This function returns
+ * one wait for each run of consecutive intervals with a slow commit, so its times are estimates. It finds outages that
+ * hung scribes cause. The history has no event for those outages, because the scribes' links stay open.
  */
 function slowCommitsOf({ history }: WorkerStatus): Wait[] {
   const { maxMicros, intervalMillis, ageMillis } = history.activity;
@@ -60,7 +60,7 @@ function lostQuorumsOf({ workerId, history }: WorkerStatus, scribeIds: readonly 
   return waits;
 }
 
-/** Returns the leaderless period before a leader change. Returns nothing if it is unknown, or after a handover. */
+/** Returns the leaderless period before a leader change, unless its length is unknown or the change was a handover. */
 const leaderlessOf = ({ gapMillis, ageMillis, how }: LeaderChange): Wait[] =>
   gapMillis === null || how === 'handed over'
     ? []

@@ -1,6 +1,7 @@
 /**
  * Summarizes the statuses of all servers for the dashboard and the command `top`. The overview answers an operator's
- * first questions: which worker leads and since when, which scribe is slow, and when the last failover was.
+ * first questions: which worker leads and since when, which scribe is slow, and when the last failover was. Past events
+ * come from the history that each server reports in its status, and that goes back at most to that server's start.
  * overview-text.ts formats it.
  */
 
@@ -39,7 +40,7 @@ interface ScribeRow {
    * The recent median time until the scribe reported a write as durable, measured by the leader; null without writes.
    */
   readonly delayMicros: number | null;
-  /** The recent median time of a write on the scribe's disk; null without writes. */
+  /** The recent median time of a write on the scribe's disk; null if there were no recent writes. */
   readonly p50Micros: number | null;
   readonly p99Micros: number | null;
   readonly logBytes: number | null;

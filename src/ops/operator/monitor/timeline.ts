@@ -26,7 +26,7 @@ export interface LeaderChange {
   readonly ageMillis: number;
   /** The previous leader; null if no server remembers it. */
   readonly from: string | null;
-  /** `unknown` if the worker `to` no longer runs, because only that worker records how it became the leader. */
+  /** Only the worker `to` records how it became the leader, so this is `unknown` if that worker no longer runs. */
   readonly how: 'elected' | 'handed over' | 'unknown';
   /** The time from the loss of the old leader until the new one led; null if the loss was not observed. */
   readonly gapMillis: number | null;

@@ -13,7 +13,7 @@ export function zoneColumn(zones: readonly (string | null)[]) {
     hasZones ? [...row.slice(0, 1), zone ?? '', ...row.slice(1)] : [...row];
 }
 
-/** Returns a line for each spare that the leader knows, and for the last time that each worker put a spare to use. */
+/** Returns a line for each spare that the leader knows. Adds a line for each worker's latest use of a spare, if any. */
 export function describeSpares(workers: readonly WorkerStatus[]): readonly string[] {
   const { spares = [], afterMillis = 0 } = leaderAmong(workers)?.spares ?? {};
   const lines = spares.map(({ address, scribeId, zone, state }) => {

@@ -1,6 +1,7 @@
 /**
- * Prevents `init` from formatting a scribe again when its cluster already runs. The scribe would forget its votes, but
- * keep its identity, which comes from the cluster file. So it could vote twice in one term.
+ * Prevents `init` from formatting a scribe again once its cluster has been in use. Formatting erases the scribe's
+ * votes, but gives it the same identity as before, because the identity comes from the cluster file. The scribe could
+ * then vote twice in one term.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -10,12 +11,13 @@ import type { Access } from '../../../net/security.ts';
 import { type ClusterFile, contactsOf, firstEntry } from '../files/cluster-file.ts';
 
 /**
- * Asks the cluster's scribes whether the cluster has ever run. Rejects with CHANGE_REFUSED if a scribe reports a newer
- * term or more entries than a new cluster has, or if a server refuses the question.
- *
- * A scribe that does not answer may have formed a quorum with this scribe in the past. So the function also rejects if
- * any other scribe does not answer, or if the cluster has no other scribe to ask. `neverStarted`, the operator's
- * assurance that this scribe has never run, overrides these two cases.
+ * Asks the cluster's scribes whether the cluster has ever run, before the scribe `scribeId` is formatted. Rejects with
+ * CHANGE_REFUSED in these cases:
+ * 1. A scribe reports a newer term or more entries than a new cluster has.
+ * 2. A server refuses to answer the question.
+ * 3. Another scribe does not answer. It may have formed a quorum with `scribeId`, unknown to the other scribes.
+ * 4. The cluster has no other scribe to ask.
+ * @param neverStarted The operator's assurance that `scribeId` has never run. It overrides cases 3 and 4.
  */
 export async function assertNotStarted(
   file: ClusterFile,

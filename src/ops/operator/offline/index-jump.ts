@@ -20,8 +20,11 @@ const SCATTER = 2 ** 31;
  * Returns how many indexes to skip after the last surviving entry, which was written at `writtenMillis`.
  *
  * The same backup may be restored twice, and the second cluster must not reuse the indexes of the first. So the jump
- * grows by a million for each second since `writtenMillis`. That does not work if the clock is behind `writtenMillis`
- * or too far ahead of it, or if the log has no timestamp yet. In those cases, a random offset is added instead.
+ * grows by a million for each second since `writtenMillis`. The later restore then lands beyond the first cluster's
+ * log, as long as that cluster has averaged fewer than a million entries per second.
+ *
+ * The jump cannot be derived from the time if the clock is behind `writtenMillis` or too far ahead of it, or if the log
+ * has no timestamp yet. In those cases, the result is MIN_JUMP or MAX_JUMP plus a random offset.
  */
 export function indexJump(writtenMillis: number, nowMillis: number): number {
   const scattered = (jump: number): number => jump + Math.floor(random() * SCATTER);

@@ -31,9 +31,9 @@ export async function makeCluster(directory: string, cluster: ClusterFile, optio
 }
 
 /**
- * Creates a cluster by restoring an archive, which is read only once for all scribes. Rejects with BAD_OPTION,
- * RANGE_GONE, CORRUPT, WRONG_KEY or STORE_FAILED if the archive cannot be restored as requested. May also reject with
- * NOT_EMPTY or a disk error.
+ * Creates a cluster by restoring an archive. One pass over the archive fills the directories of all scribes. Rejects
+ * with BAD_OPTION, RANGE_GONE, CORRUPT, WRONG_KEY or STORE_FAILED if the archive cannot be restored as requested. May
+ * also reject with NOT_EMPTY or a disk error.
  */
 export async function restoreCluster(
   directory: string,

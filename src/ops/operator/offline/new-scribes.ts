@@ -14,7 +14,10 @@ import { emptyDirectory, makeDirectory } from '../files/directories.ts';
 import { OfflineJournal } from './offline-journal.ts';
 import { StoppedScribe } from './stopped-scribe.ts';
 
-/** `append` waits for the disks after this many bytes or batches, well before a journal would refuse further writes. */
+/**
+ * `append` waits until its writes are durable whenever this many bytes or batches are unsynced. That is well before a
+ * journal would refuse further writes.
+ */
 const MAX_UNSYNCED = { bytes: 8 * 1024 * 1024, batches: 2048 };
 
 /** One of the new cluster's first scribes, and its data directory. */

@@ -80,16 +80,18 @@ export class StoppedScribe {
 
   /**
    * Returns this scribe's data blobs. Out-of-line values reach the log before they are added to a data blob, so this
-   * also adds the values from the log, up to the entry `through`. It adds a value only if the value's entry is known to
-   * survive the recovery: the entry is committed, or it is part of the history that leads to an entry in `kept`.
+   * also adds the values from the log. It adds a value only if the value's entry is known to survive the recovery.
+   * @param through The index of the last entry whose value may be added.
+   * @param kept Entries that the recovery keeps. The history that leads to them survives, as do all committed entries.
    */
   async dataBlobs(through: number, kept: readonly EntryId[]): Promise<BlobFiles> {
     const { files } = this.#objects;
     const entries = new JournalStore(this.#opened.journal, CLUSTER_SUBLOG);
     const own = entries.state();
     const known = [own.commitHint, ...this.snapshots.map(({ snapshot }) => snapshot.id), ...kept];
-    // Returns the last index up to which this log matches the history that leads to the given entry, or 0. One leader
-    // writes all entries of a term, so two logs that share an entry of that term agree on everything before it.
+    // Returns the last index up to which this log matches the history that leads to the given entry, or 0 if it finds
+    // no match. One leader writes all entries of a term. So this log's entries of the given term, up to the given
+    // index, are part of that history, and so is everything before them.
     const lastShared = ({ index, term }: EntryId): number => {
       const next = own.termRuns.find((run) => run.term > term)?.firstIndex ?? own.tail.index + 1;
       const shared = { index: Math.min(index, next - 1), term };
@@ -131,10 +133,10 @@ export class StoppedScribe {
 }
 
 /**
- * Chooses the disks to read an object from. Wrong content shows only in the hash of the whole object, so each disk's
- * copy is read in full first. Returns, in order of preference:
+ * Chooses the disks to read an object from. A copy can be readable and still have wrong content, which only the hash of
+ * the whole object reveals. So each disk's copy is first read in full. Returns, in order of preference:
  * - one disk with an intact copy;
- * - the disks with damaged copies, whose readable blocks may add up to the object;
+ * - the disks whose copies are partly unreadable, because their readable blocks may add up to the object;
  * - all disks.
  */
 async function trustedOf(
@@ -162,8 +164,9 @@ export function termAt({ logStart, termRuns, tail }: SublogState, index: number)
 const holds = (log: SublogState, id: EntryId): boolean => termAt(log, id.index) === id.term;
 
 /**
- * Returns the log as it will be after the scribe's next start. When a scribe stores a snapshot whose last entry is not
- * in its log, it drops the whole log. If it stopped between those two steps, it drops the log when it starts.
+ * Returns the log as it will be after the scribe's next start. When a scribe gets a snapshot whose last entry is not in
+ * its log, it first stores the snapshot and then drops the whole log. If it stopped between those two steps, it drops
+ * the log when it starts.
  */
 function logAfter(log: SublogState, newest: Snapshot | undefined): SublogState {
   if (newest === undefined || newest.id.index <= log.logStart.index || holds(log, newest.id)) return log;

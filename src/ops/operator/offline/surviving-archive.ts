@@ -67,8 +67,9 @@ export class SurvivingArchive {
   }
 
   /**
-   * Returns the ids of the data blobs that the snapshot and the segments read so far refer to. Also includes newer data
-   * blobs up to the id `through`, because the segments that refer to them may be missing from the archive.
+   * Returns the ids of the data blobs that the snapshot and the segments read so far refer to. Also includes every
+   * archived data blob that is newer than the snapshot, up to the id `through`. Such a data blob may be needed even if
+   * no segment refers to it, because that segment may be missing from the archive.
    */
   async dataBlobIds(through: Index): Promise<number[]> {
     const { live = [], through: known = 0 } = this.snapshot?.dataBlobs ?? {};

@@ -40,12 +40,12 @@ export class SurvivingHistory {
   readonly #logs: readonly SurvivingLog[];
   /** For each term in the history so far, the index of its last entry. */
   readonly #termEnds = new Map<number, Index>();
-  /** The data blobs whose first out-of-line value, and so every later one, is in the entries that `read` yields. */
+  /** The data blobs whose out-of-line values are all in the entries that `read` yields, because the first value is. */
   readonly #loggedDataBlobs = new Set<number>();
 
   /**
-   * `logs` are the logs of the surviving disks, in order of preference. `onDisks` is the newest snapshot on those disks
-   * that `logs[0]` continues from.
+   * @param logs The logs of the surviving disks, in order of preference.
+   * @param onDisks The newest snapshot on those disks that `logs[0]` continues from.
    */
   constructor(logs: readonly SurvivingLog[], onDisks: SurvivingSnapshot | null, archive: SurvivingArchive | null) {
     const archived = archive?.snapshot ? { directory: archive.url, ...archive.snapshot } : null;
@@ -141,8 +141,9 @@ export class SurvivingHistory {
   }
 
   /**
-   * Throws if a disk contradicts these archived batches. Bytes are compared too, because a cluster that was cloned from
-   * this one can have a different entry with the same index and term.
+   * Throws if a disk contradicts these archived batches. Indexes and terms are not enough, because a cluster that was
+   * cloned from this one can have a different entry with the same index and term. So for each disk, the bytes of the
+   * last batch that it has in common with `archived` are compared too.
    */
   async #compare(archived: readonly Batch[]): Promise<void> {
     for (const batch of archived) this.#assertAgrees(firstOf(batch));

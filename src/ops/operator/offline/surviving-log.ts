@@ -41,8 +41,8 @@ export class SurvivingLog {
   }
 
   /**
-   * Like `has`, but also returns true if the index was already dropped from the start of the log. `id` must be an entry
-   * that is known to be committed.
+   * Like `has`, but also returns true if the index was already dropped from the start of the log. The term of a dropped
+   * entry cannot be compared, so `id` must be an entry that is known to be committed.
    */
   holds(id: EntryId): boolean {
     return id.index < this.scribe.log.logStart.index || this.has(id);

@@ -67,7 +67,10 @@ interface Survivor {
 
 export interface RecoveryPlan {
   readonly survivors: readonly Survivor[];
-  /** The survivor with the best log: the most up-to-date log that has the newest entry known to be committed. */
+  /**
+   * The survivor with the best log. Among the logs that contain the newest entry known to be committed, the best is the
+   * most up-to-date one.
+   */
   readonly chosen: Survivor;
   /** Committed entries that the chosen log does not have, probably because a disk was restored from an old copy. */
   readonly missing: readonly MissingEntry[];
@@ -111,8 +114,8 @@ export interface PlanOptions {
 
 export interface RecoverOptions extends Omit<PlanOptions, 'archiveUrl'> {
   /**
-   * The new cluster's own archive, which uses the same encryption key. With tiering, it receives the cold data blobs if
-   * the disk is too small for them.
+   * The new cluster's own archive, which uses the same encryption key as the old one. If it has tiering and the new
+   * disk is too small for the data blobs, those that were cold in the old cluster are copied to this archive instead.
    */
   readonly own?: ArchiveSetting | undefined;
   /** If true, nothing expires and no timer fires until an operator releases the new cluster. */
@@ -247,8 +250,9 @@ async function isWhole(log: SurvivingLog): Promise<boolean> {
 }
 
 /**
- * Counts the data blobs that can be recovered and those that are lost. A data blob that no disk has is read in full
- * from the archive. A listing would not reveal damage, and the operator must confirm the true loss.
+ * Counts the data blobs that can be recovered and those that are lost. The operator confirms these numbers, so they
+ * must be exact. A data blob that no disk has is therefore read in full from the archive, because merely listing it
+ * would not reveal damage.
  */
 async function countDataBlobs(history: SurvivingHistory, progress?: Progress) {
   const dataBlobs = await history.dataBlobs();
@@ -350,7 +354,10 @@ interface Copying extends Remains, RecoverOptions {
 
 const changed = (): ScriptoriumError => refusal('a directory or the archive has changed since the plan was made');
 
-/** Copies the snapshot, the old log and their bundles. Removes the old archive's setting from every configuration. */
+/**
+ * Copies the snapshot, the old log and their bundles. The copied configurations no longer name the old cluster's
+ * archive.
+ */
 async function copyLog({ logs, history, plan, target }: Copying): Promise<void> {
   const { start, archive } = history;
   const codes = [start?.snapshot.code];

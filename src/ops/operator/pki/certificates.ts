@@ -67,8 +67,9 @@ export async function certify(
 
 /**
  * Creates whichever of the following a cluster does not have yet: the authority, a certificate for each scribe in
- * `root/<scribe id>/tls`, and a certificate for the operator in `root/tls`. With `isOptional`, a new authority allows
- * connections without TLS until `Authority.require` is called. Returns the directories of the new certificates.
+ * `root/<scribe id>/tls`, and a certificate for the operator in `root/tls`. Returns the directories of the new
+ * certificates. If this call creates the authority and `isOptional` is true, the cluster also allows connections
+ * without TLS, until `Authority.require` is called.
  */
 export async function certifyCluster(
   { clusterId, scribes }: ClusterFile,
@@ -132,7 +133,8 @@ export async function certificatesBelow(root: string, authority: Authority): Pro
 }
 
 /**
- * Updates the copies of the authority's `ca.crt`, `revoked` and `optional` in all certificate directories in `root`.
+ * Updates the copies of the authority's files in all certificate directories under `root`. These files are `ca.crt`,
+ * `revoked`, and the marker file `optional`, which exists only while connections without TLS are allowed.
  */
 export async function distribute(authority: Authority, root: string): Promise<void> {
   for (const { directory } of await certificatesBelow(root, authority)) await distributeTo(authority, directory);

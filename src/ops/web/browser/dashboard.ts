@@ -83,8 +83,8 @@ const chartEvents = (newest: number): ChartEvent[] =>
 
 function drawChart(id: string, unit: string, lines: readonly Line[], intervalMillis: number): void {
   const length = Math.max(0, ...lines.map(({ values }) => values.length));
-  // Draw each value at the middle of its interval. On average the newest interval ended half an interval ago, so its
-  // middle is one whole interval ago.
+  // Each value covers an interval of `intervalMillis`, and is drawn at the middle of it. On average the newest interval
+  // ended half an interval ago, so its middle is one whole interval ago.
   const end = Date.now() - intervalMillis;
   const times = Array.from({ length }, (_, at) => (end - (length - 1 - at) * intervalMillis) / 1000);
   const names = lines.map(({ name }) => name).join();

@@ -91,7 +91,7 @@ export const unbroken = (text: string): string =>
 /** Returns whether a cell is numeric, like `1,024`, `→ 2.5 ms` or `01:42`, and unlike `3 scribes` or an IP address. */
 const isNumber = (cell: string): boolean => /^[^a-z]*\d/i.test(cell) && !/[a-z]{4}|\.\d+\.\d/i.test(cell);
 
-/** A numeric column may also contain some texts of up to this many characters, such as `same host`. */
+/** A column still counts as numeric if some of its cells are words, such as `same host`, of at most this length. */
 const SHORT_WORDS = 10;
 
 /** Whether a column of a table holds mostly numbers. Such a column is aligned to the right. */

@@ -2,7 +2,8 @@
  * The default plan of `scriptorium bench`. It measures the latency of a single write, then the highest rate of small
  * records that meets a p99 goal, and then the bandwidth of writing and reading large records.
  *
- * All durations are multiples of `trial`, a base duration in seconds that is derived from the total time.
+ * To find the highest rate, the plan tries one rate after another. Each such try is a trial. The variable `trial` holds
+ * a base duration in seconds, which is derived from the total time. Each load lasts a multiple of it, called `length`.
  */
 import { pause } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -30,8 +31,8 @@ export interface CurveOptions {
 export const LARGE = { batch: 1, valueBytes: 64 * 1024, outstanding: 64, rate: null };
 
 /**
- * Whether a workload is measured with large records. The other workloads keep their values in memory, so their state
- * would grow too large.
+ * Whether a workload is also measured with large records. A workload that keeps its values in memory is not, because
+ * its state would grow too large.
  */
 export const takesLarge = (workload: WorkloadName): boolean => ['append', 'synthetic', 'journal'].includes(workload);
 
@@ -46,7 +47,7 @@ const SHARES_OF_PEAK = [0.1, 0.2, 0.35, 0.5, 0.65, 0.8, 1, 1.2];
 /** The number of calls in flight is limited to about as many as the system completes in this time. */
 const QUEUE_SECONDS = 3;
 const LOWEST_CALLS_PER_SECOND = 20;
-/** A run may be extended by up to `share` of its duration, to wait for snapshots to finish. */
+/** The waits for snapshots to finish may add up to `share` of the run's planned duration (see `betweenSnapshots`). */
 const SNAPSHOT_WAIT = { share: 0.25, pollMillis: 200 };
 
 /** Returns the wanted number of calls in flight, reduced to the limits on calls and bytes in flight. */
@@ -158,7 +159,8 @@ export const curves =
         closed: await closed(kind, callers, 2),
         lowestRate: LOWEST_CALLS_PER_SECOND * batch,
         measure(rate, length) {
-          // A system that needs more calls in flight than this is already far beyond the p99 goal.
+          // Allow as many calls in flight as become due in twice the p99 goal, plus a few. A system that needs more is
+          // already far beyond the goal.
           const outstanding = boundedCalls(kind, 8 + ((rate / batch) * 2 * p99Micros) / 1e6);
           return measure({ ...kind, outstanding, rate, seconds: length * trial, warmupSeconds: trial * 0.4 });
         },

@@ -17,7 +17,7 @@ import { type BenchReport, isKeptUp } from '../report.ts';
 export interface Search {
   readonly p99Micros: number;
   readonly hardware: Hardware;
-  /** The result of a heavy closed-loop load of the same calls. Its throughput estimates the capacity. */
+  /** The result of a heavy closed-loop load with the same calls as the trials. Its throughput estimates capacity. */
   readonly closed: BenchReport;
   /** The lowest rate to try, in writes per second. */
   readonly lowestRate: number;
@@ -25,7 +25,10 @@ export interface Search {
   measure(rate: number, length: number): Promise<BenchReport>;
 }
 
-/** The search tries only rates on a fixed scale, so that all runs try the same rates. Its levels are 6 % apart. */
+/**
+ * The search tries only rates on a fixed logarithmic scale, so that all runs try the same rates. A position on that
+ * scale is called a level. Neighbouring levels are 6 % apart.
+ */
 const LEVELS_PER_DECADE = 40;
 /** The number of levels that doubles the rate. */
 const DOUBLE = 12;
@@ -35,7 +38,8 @@ const levelOf = (rate: number): number => Math.round(LEVELS_PER_DECADE * Math.lo
 /** The first step between confirmations, in levels. */
 const STRIDE = 4;
 /**
- * The usual number of confirmations. The search continues beyond `max` until it has a pass and a miss at or above it.
+ * The search runs at least `min` confirmations. It ends when the highest pass is followed by a miss at most STRIDE
+ * levels above it. From `max` confirmations on, any miss at or above the highest pass is enough.
  */
 const CONFIRMATIONS = { min: 6, max: 12 };
 /** The duration of a confirmation, as a multiple of the base duration. */
@@ -57,12 +61,16 @@ const keeps = (step: BenchReport, micros: number, percentile: 'p50' | 'p99' = 'p
   step.result.latencyMicros[percentile] <= micros && isKeptUp(step);
 
 /**
- * Returns the range of rates in which a repeated search would probably end. `floor` is the lowest level at which a
- * confirmation missed, or the level of the result if that is lower.
+ * Returns the range of rates in which a repeated search would probably end.
  *
- * A single pause can decide a p99, so a trial that passes or misses narrowly is not repeatable. The lower bound
- * therefore needs a clear pass: one whose p99 is at most `(best p99 + goal) / 2`. The upper bound lies just above the
- * highest rate at which the median latency met the goal, since beyond that rate the system is overloaded.
+ * A single pause can decide a p99, so a narrow pass or miss is not repeatable. The lower bound is therefore the highest
+ * clear pass, and is always below `floor`. A pass is clear if its p99 is at most halfway from the best p99 of all
+ * trials to the goal.
+ *
+ * The upper bound lies just above the highest rate at which the median latency met the goal. Beyond that rate the
+ * system is overloaded.
+ *
+ * @param floor The lowest level at which a confirmation missed, or the level of the result if that is lower.
  */
 function rangeOfTrials(trials: readonly Trial[], floor: number, p99Micros: number): [low: number, high: number] {
   const levels = (where: (trial: Trial) => boolean): number[] => trials.filter(where).map(({ level }) => level);
@@ -72,7 +80,10 @@ function rangeOfTrials(trials: readonly Trial[], floor: number, p99Micros: numbe
   return [rateAt(Math.min(safe, floor - 1)), rateAt(Math.min(carried + STRIDE, ...levels((it) => it.level > carried)))];
 }
 
-/** Returns the bottleneck on which most of these analyses agree, or an `unknown` limit if there is no majority. */
+/**
+ * Returns the bottleneck that most of `limits` name, not counting those that are `unknown`. That bottleneck must also
+ * make up a third of all `limits`. Otherwise the result is an `unknown` limit.
+ */
 export function commonLimit(limits: readonly Limit[]): Limit {
   const alike = ({ kind }: Limit): number => limits.filter((other) => other.kind === kind).length;
   const named = limits.filter(({ kind }) => kind !== 'unknown');
@@ -96,7 +107,8 @@ export async function highestRate(search: Search): Promise<Omit<Answer, 'name'>>
   const highestOf = (some: Trial[]) =>
     some.filter((it) => it.isKept).sort((left, right) => right.level - left.level)[0];
   const holds = async (level: number) => (await isKeptAt(level, 0.5)) || (await isKeptAt(level, 0.5));
-  // Phase 1: double the rate until trials miss. If none has passed, halve the rate until one does.
+  // Phase 1: double the rate until a level misses twice. Ignore misses below a third of the closed-loop throughput.
+  // If no trial has passed by then, halve the first rate until one does.
   const first = Math.max(lowest, levelOf(closedRate / 16));
   for (let at = first; (await holds(at)) || rateAt(at) < closedRate / 3; ) at += DOUBLE;
   for (let at = first - DOUBLE; at >= lowest && highestOf(trials) === undefined; at -= DOUBLE) await holds(at);

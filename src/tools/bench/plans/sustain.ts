@@ -19,8 +19,9 @@ const DROP = 0.7;
 const SHORTEST = { seconds: 3, share: 0.05 };
 
 /**
- * Returns the index from which the values stay clearly lower than before, or null if there is no such drop. The index
- * is found by fitting a step function with two levels to the values.
+ * Returns the second from which the throughput stays clearly lower than before, or null if there is no such drop. That
+ * second is found by a least-squares fit of a step function with two levels.
+ * @param values - The throughput in each second of the run.
  */
 export function dropIn(values: readonly number[]): number | null {
   const { length } = values;
@@ -34,8 +35,8 @@ export function dropIn(values: readonly number[]): number | null {
   }
   const bound = DROP * (median(values.slice(0, best.at)) ?? 0);
   const after = values.slice(best.at);
-  // Use the mean after the drop, because a throttled disk may still let bursts through. Check the last quarter
-  // separately, to distinguish a lasting drop from a temporary dip.
+  // Use the mean after the drop, because a throttled disk may still let bursts through. The last quarter of that time
+  // must also be low on its own, or the drop was only a temporary dip.
   return [after, after.slice(-Math.ceil(after.length / 4))].every((part) => mean(part) < bound) ? best.at : null;
 }
 
@@ -55,8 +56,8 @@ export const sustain =
       const parts = [...new Set(during.map(({ part }) => part))].filter((part) => !isKeptUp(part));
       const limits = hardware === null ? [] : parts.map((it) => limitOf(it, hardware));
       const limit = limits.length > 0 ? commonLimit(limits) : null;
-      // The report shows the threads of only one part, which `time` identifies. Choose the part from which the reported
-      // bottleneck (`limit`) was derived, so that the numbers match.
+      // An answer refers to one part of the load, by that part's start `time`, and the report shows that part's
+      // threads. Choose the part from which the bottleneck (`limit`) was derived, so that the numbers match.
       const { time } = parts.find((_, at) => limits[at] === limit) ?? during[during.length >> 1]?.part ?? run.steps[0]!;
       const answer = (what: string, unit: Answer['unit'], value: number, all: readonly number[]) => {
         const name = `${what} ${when}: ${settingOf(step)}`;

@@ -17,7 +17,10 @@ export interface AppendOptions {
    * prefix. If null, the commands are plain values, for a state machine that only counts them.
    */
   readonly prefix: string | null;
-  /** Whether to check afterwards that every acknowledged entry is stored. Only if the benchmark started the cluster. */
+  /**
+   * Whether to check afterwards that every acknowledged entry is stored. The check runs only on a cluster that the
+   * benchmark has started itself.
+   */
   readonly verify: boolean;
 }
 

@@ -21,8 +21,8 @@ export interface JournalOptions {
 }
 
 /**
- * `reopen` opens the log again with other settings, and must be called between loads. The log keeps its files, so that
- * all settings are measured on the same files.
+ * `reopen` closes the log and opens it with other settings. It must not be called while a load is running. The log
+ * keeps its files, so that all settings are measured on the same files.
  */
 type JournalSubject = Subject & { reopen(limits: Settings): Promise<void> };
 

@@ -15,8 +15,8 @@ export class Written {
   }
 
   /**
-   * Registers a new load. `command` is the function that creates the load's commands. Returns a function that must be
-   * called whenever a call of this load is acknowledged.
+   * Registers a new load, whose commands the function `command` creates. Returns a callback, to be invoked for each
+   * acknowledgement that this load receives.
    */
   begin(command: Workload): (firstIndex: number, firstSequence: number, count: number) => void {
     const base = this.#loads.length * LOAD_SEQUENCES;

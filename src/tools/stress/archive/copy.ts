@@ -1,6 +1,6 @@
 /**
- * The stress fault `copy`: starts a second cluster on a copy of the disks, as an operator might for an experiment. The
- * copy is configured with the same archive as the original, and must detect automatically that it must not write there.
+ * The stress fault `copy`: starts a second cluster on a copy of the disks, as an operator might for an experiment. That
+ * cluster, the "copy", has the same archive as the original, and must detect by itself that it must not write there.
  */
 import { existsSync } from 'node:fs';
 import { cp } from 'node:fs/promises';
@@ -24,9 +24,9 @@ export async function runCopy(cluster: Cluster): Promise<void> {
   const { id } = copy.workers[0]!;
   try {
     await copyDisks(cluster, copy);
-    // While its scribes were paused, the original may have lost its leader. Copying may also have stalled the disk that
-    // holds the archive. Wait until the original archives a new entry. Until then, the copy looks like the same cluster
-    // after a move, and would be right to take over the archive.
+    // Start the copy only after the original has archived an entry that the copy lacks. Until then, the copy looks like
+    // the same cluster after a move, and would be right to take over the archive. This can take a while: the original
+    // may have lost its leader while its scribes were paused, and copying may have stalled the archive's disk.
     await archivedThrough(cluster, (await leaderStatus(cluster)).tailIndex + 1);
     await copy.startAll();
     await until('the copy to keep out of the archive', async () =>

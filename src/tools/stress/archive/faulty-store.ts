@@ -71,9 +71,9 @@ export class FaultyStore {
 
   /**
    * Applies `fault` permanently to one recent archive segment, and to one object of the newest snapshot. Also damages
-   * some data blobs, but only while `during` runs, because the archive may hold the only copy of a cold data blob.
-   * `during` must resolve with a text that says how long it took. Resolves with a description of the damage, for the
-   * report.
+   * some data blobs. Their damage is undone afterwards, because the archive may hold the only copy of a cold data blob.
+   * Resolves with a description of the damage, for the report.
+   * @param during Runs while the data blobs are damaged. Must resolve with a text that says how long it took.
    */
   async damage(clusterId: string, fault: StoreFault, random: Random, during: () => Promise<string>): Promise<string> {
     const hurt = (path: string): Victim => {

@@ -22,8 +22,9 @@ export async function checkRestore(
   const before = await leaderStatus(cluster);
   await archivedThrough(cluster, before.commitIndex);
   const { damaged, repaired } = store.counts;
-  // The leader's own scrubbing is deliberately slow, so repair the remaining damage now. An object stays damaged if the
-  // scribes no longer have its data. Such objects precede the newest snapshot, so the restore does not need them.
+  // `store` has damaged objects on purpose. The leader's scrubbing is slow, so repair the remaining damage now. An
+  // object stays damaged if the scribes have dropped its data. But they drop only what precedes the newest snapshot,
+  // and the restore does not need that.
   const verified = await scriptorium('archive', 'verify', '--repair', '--cluster', cluster.clusterFile);
   const initFlags = [...(options.initFlags ?? []), '--from', store.url];
   const restored = await Cluster.create({

@@ -1,9 +1,11 @@
 /**
  * Injects a fault on a remote host in such a way that the fault ends even if this process dies or loses its connection.
  *
- * Before the fault is applied, the commands that undo it are stored in a script on the host, and a watchdog is started
- * there. Normally this process runs the undo script. Otherwise the watchdog runs it after a deadline. The script is
- * locked while the fault is being applied, so that the undo cannot run first.
+ * Before the fault is applied, the commands that undo it are stored on the host as an "undo script", and a watchdog is
+ * started there. Normally this process runs the undo script. If it does not, the watchdog runs it after a deadline.
+ *
+ * The undo script must not run before the fault is fully applied. So the shell that applies the fault holds a lock on
+ * the script's file (`flock` on descriptor 9), and the undo script first waits for that lock.
  */
 import { allEnded } from '../../../base/concurrency.ts';
 import { randomHex } from '../../../base/random.ts';
@@ -16,7 +18,10 @@ const DEADLINE_SECONDS = 20;
 /** A shell line that adds the folders of the network and disk tools to PATH. Not every user's PATH includes them. */
 export const WITH_SYSTEM_TOOLS = 'PATH="$PATH:/usr/sbin:/sbin"';
 
-/** A line for an undo script. It skips the rest of the script if the fleet is being removed. */
+/**
+ * A line for an undo script, to put before the commands that restart servers. It skips the remaining commands if
+ * `fleet down` runs the script, because the servers are then about to be removed.
+ */
 export const UNLESS_REMOVED = `[ "$1" != ${FOR_REMOVAL} ] || exit 0`;
 
 /** A fault on one host. `apply` and `undo` are shell scripts, which stop at the first command that fails. */

@@ -118,7 +118,10 @@ interface Flow {
   readonly port: number;
 }
 
-/** Returns the flows from `caller` to `server` and back. Host names are resolved as the inventory's host sees them. */
+/**
+ * Returns the flows between the host `caller` and `server`, in both directions. The caller's IP addresses are taken
+ * from those of `all` servers that run on it. Host names are resolved as on the host that the inventory describes.
+ */
 function flowsOf({ resolved }: Inventory, caller: Host, server: Server, all: readonly Server[]) {
   const addressesOf = ({ address }: Server): readonly string[] => resolved.get(splitAddress(address).host) ?? [];
   const { port } = splitAddress(server.address);
@@ -160,9 +163,10 @@ const droppedPackets = ({ host, sudo }: Inventory): string =>
 const DELAYED = 'delayed';
 
 /**
- * Returns a fault that slows these flows down as they leave the host. Other traffic bypasses the queue. The fault
- * cannot destroy the host's own qdisc configuration: `tc qdisc add` fails unless the device has the kernel's default
- * root qdisc, and deleting our qdisc brings that default back.
+ * Returns a fault that slows these flows down as they leave the host. Other traffic is not slowed.
+ *
+ * The fault cannot destroy the host's own qdisc configuration. If a device has any root qdisc but the kernel's default,
+ * `tc qdisc add` fails. Otherwise, deleting our qdisc brings the default back.
  */
 function slowDown(
   { host, sudo, devices }: Inventory,
@@ -246,8 +250,8 @@ done`,
   };
 }
 
-// Disk faults. They affect the whole file system that holds the fleet's folder. They therefore require OWN_DISK, which
-// checks that the host does not use that file system for anything else.
+// Disk faults. They affect the whole file system that holds the fleet's folder. They therefore list the need OWN_DISK
+// (inventory.ts): the host must not use that file system for anything else.
 
 /** `stall` stops after this many stalls, even if its undo script never runs. */
 const MAX_STALLS = 200;
@@ -260,8 +264,11 @@ const freeze = ({ host, sudo, mountPoint }: Inventory): FaultInjection => ({
 });
 
 /**
- * Returns a fault that repeatedly blocks writes for `millis`. During each stall, the loop holds the lock on the undo
- * script (`$0`), which deletes itself when it runs. So no stall can overlap with the undo, or begin after it.
+ * Returns a fault in which a background loop blocks writes for `millis`, again and again.
+ *
+ * In the loop, `$0` is the undo script (arming.ts), which locks its own file while it runs, and then deletes that file.
+ * The loop holds the same lock during each stall, and ends when the file is gone. So no stall can overlap with the
+ * undo, or begin after it.
  */
 function stall(inventory: Inventory, millis: number): FaultInjection {
   const { host, apply, undo } = freeze(inventory);
@@ -340,9 +347,11 @@ mounted" || echo "$boot"`,
 }
 
 /**
- * Reboots all hosts at the same time. In every second round, the disks are frozen for a moment first. That exposes a
- * server that acknowledges a write before it has completed. The other rounds expose a server that never syncs. A round
- * with a freeze cannot do so, because freezing a file system also syncs it.
+ * Reboots all hosts at the same time. Two kinds of rounds alternate, because each exposes a different bug:
+ * - The disks are frozen shortly before the reboot, so that no write can complete. This exposes a server that
+ *   acknowledges a write too early.
+ * - The disks are not frozen. This exposes a server that never syncs. A freeze would hide that bug, because freezing a
+ *   file system also syncs it.
  */
 async function losePower(scene: Scene): Promise<string> {
   const { fleet, inventories, round, random } = scene;
@@ -402,7 +411,7 @@ export const FLEET_FAULTS: { readonly [name in FaultName]?: FleetFault } = {
         const { sent, received } = flowsBetween(scene, inventory, others);
         return [...sent, ...received];
       });
-      return `${namesOf(side)} cut off from the rest ${how}; ${leader.id} led there`;
+      return `${namesOf(side)} cut off from the rest ${how}; the leader ${leader.id} was on that side`;
     },
   },
   'one-way': {
@@ -415,7 +424,7 @@ export const FLEET_FAULTS: { readonly [name in FaultName]?: FleetFault } = {
       const flows = (inventory: Inventory): Flow[] => flowsBetween(scene, inventory, others)[direction];
       const how = await cutFor('one-way', scene, [inventoryOf(scene, host)], flows);
       const what = direction === 'sent' ? `what ${host.name} says does not reach` : `${host.name} does not hear`;
-      return `${what} the other hosts ${how}; ${id} led there`;
+      return `${what} the other hosts ${how}; the leader ${id} was on ${host.name}`;
     },
   },
   'slow-link': {

@@ -31,6 +31,7 @@ export interface FleetOptions {
   readonly onWaiting: (text: string) => void;
 }
 
+/** The programs that every fault needs on a host, for the watchdog and the undo script (arming.ts). */
 const ARMING = [tool('flock'), tool('setsid')];
 
 const refusal = (code: 'BAD_OPTION' | 'NOT_EMPTY' | 'UNREACHABLE', reason: string, remedy: string): ScriptoriumError =>

@@ -12,7 +12,7 @@ import { runOn, WITH_SYSTEM_TOOLS } from './arming.ts';
 
 export interface Inventory {
   readonly host: Host;
-  /** The prefix of a command that needs root: empty for root, `sudo -n ` for other users, null if sudo fails. */
+  /** What to put before a command to run it as root: '' if the user is root, else `sudo -n `. Null if sudo fails. */
   readonly sudo: string | null;
   readonly tools: readonly string[];
   /** Where the file system of the fleet's folder is mounted. */
@@ -35,7 +35,7 @@ const SYSTEM_FOLDERS = ['/', '/etc', '/home', '/tmp', '/usr', '/var', '/var/lib'
  * share their space with other file systems or with memory.
  */
 const PLAIN_FILE_SYSTEMS = ['ext2/ext3', 'xfs', 'f2fs'];
-/** The id of the initial PID namespace, which contains all containers. It is the same on every Linux system. */
+/** The id of the PID namespace of a machine itself, outside all containers. It is the same on every Linux system. */
 const FIRST_PID_NAMESPACE = 'pid:[4026531836]';
 
 /** Prints the files that any process has open for writing, as far as the user may see them. */
@@ -45,8 +45,8 @@ const WRITTEN_FILES = `ls -l /proc/[0-9]*/fd 2>/dev/null | sed -n 's|^l.w[^>]*> 
  * Returns the script that inspects a host. Each line of its output is a keyword followed by values.
  *
  * Two details are for hosts that are containers:
- * - A container's root is an overlay, which hides the disk below it. The script assumes that the overlay is on the same
- *   disk as the fleet's folder if both report the same size.
+ * - A container's root directory is an overlay file system, which hides the disk that it is on. If the overlay reports
+ *   the same size as the file system of the fleet's folder, the script assumes that they share a disk.
  * - `nft` may be installed although the kernel refuses its requests. The script that undoes a network partition could
  *   then never succeed. So `nft` is run, and not just looked up.
  */
@@ -80,7 +80,10 @@ for name in ${names.map(quote).join(' ')}; do
 done
 echo kernel "$(cat /proc/sys/kernel/random/boot_id)" "$(readlink /proc/self/ns/pid)"`;
 
-/** Returns whether a host with this boot id and PID namespace is the machine or container that runs this process. */
+/**
+ * Returns whether a reboot of the host with this boot id and PID namespace would end this process. The same boot id
+ * means the same kernel. Such a host is safe to reboot only if it is known to be a container other than ours.
+ */
 function isOwnMachine([bootId, namespace]: readonly string[]): boolean {
   if (process.platform !== 'linux') return false;
   if (bootId !== readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()) return false;

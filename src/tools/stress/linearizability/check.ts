@@ -104,8 +104,9 @@ function shortestInvalid(
 }
 
 /**
- * Returns the report on a key whose history is not linearizable. It shows the first impossible answer, the longest
- * order that explains part of the history up to that answer, and the operations that do not fit after that order.
+ * Returns the report on a key whose history is not linearizable. The report covers the history up to the first
+ * impossible answer. It shows that answer, the longest valid order of operations that the search has found, and the
+ * operations that are left over.
  */
 function explain(key: string, operations: readonly Operation[], budget: number): string {
   const { last, beginning } = shortestInvalid(operations, budget);

@@ -1,13 +1,13 @@
 /**
- * Decides whether the operations on one key are linearizable. This is the depth-first search of Wing and Gong, with
- * Lowe's cache of visited configurations. The search builds an order by placing one operation after another, and
- * backtracks when an answer contradicts the model (model.ts).
+ * Lowe's cache of visited configurations. The search builds an order by "placing" one operation after another at its
+ * end, and backtracks when an answer contradicts the model (model.ts).
  *
- * An answered operation must be placed. An "unknown" operation, whose answer was lost, may be placed or left out. A
- * configuration consists of the answered operations placed so far, the unknown operations used, and the key's value.
+ * An answered operation must be placed. An "unknown" operation, whose answer was lost, may be placed ("used") or left
+ * out. A "configuration" is a state of the search: the answered operations placed so far, the unknown operations used,
+ * and the key's value.
  *
  * With n unknown operations, a naive search would visit 2^n configurations. But an unused unknown operation remains
- * available later, so using fewer is never worse. That allows three shortcuts:
+ * available later, so a configuration that has used fewer of them is never worse off. That allows three shortcuts:
  *   - A configuration is skipped if the search has already visited one with the same answered operations and the same
  *     value, but with a subset of the unknown operations.
  *   - Among unknown operations with the same action, only the earliest unused one is tried.
@@ -62,7 +62,10 @@ class Search {
   readonly placed: Uint8Array;
   /** Every answered operation before this position is placed. */
   lowest = 0;
-  /** The visited configurations. The key encodes `placed` and the value. Each item is the `usedUnknown` of a visit. */
+  /**
+   * The visited configurations. A map key encodes `placed` and the value. It maps to the `usedUnknown` of each visit
+   * with that map key.
+   */
   readonly visited = new Map<string, bigint[]>();
   configurations = 0;
 
@@ -81,8 +84,8 @@ class Search {
   }
 
   /**
-   * Returns the operations that may be placed next, the unknown ones last. An operation qualifies if it started before
-   * every unplaced answered operation ended.
+   * Returns the operations that may be placed next, the unknown ones last. If an answered operation A ended before B
+   * started, B cannot be placed until A is.
    */
   choices(usedUnknown: bigint): Choice[] {
     const choices: Choice[] = [];

@@ -39,8 +39,9 @@ export class GroupChecker {
   beginReceive(): (jobs: readonly Delivery[]) => void {
     const began = ++this.#now;
     return (jobs) => {
-      // First deliveries must be in index order, but only within one call's jobs. Across calls they need not be: if a
-      // delivery never reached a handler, it is not counted, and the job later gets a first delivery again.
+      // Within one call, the jobs that are delivered for the first time must be in index order. Across calls they need
+      // not be. The group does not count a delivery that never reached a handler, so an old job can come back later
+      // with `deliveries` equal to 1.
       let newest = 0;
       for (const { index, deliveries } of jobs) {
         this.#deliver(index, deliveries, began);
@@ -51,7 +52,7 @@ export class GroupChecker {
     };
   }
 
-  /** Records that `ConsumerGroup.work` has passed a job to its handler. The time of the request is unknown. */
+  /** Records that `ConsumerGroup.work` has passed a job to its handler. It is unknown when `work` asked for the job. */
   handled({ index, deliveries }: Delivery): void {
     this.#deliver(index, deliveries, 0);
   }
@@ -91,7 +92,12 @@ export class GroupChecker {
     if (this.#forgotten < lastIndex) fail(this.#forgotten + 1, 'lost: it is neither acknowledged nor a dead letter');
   }
 
-  /** Checks and records delivery `number` of a job. `began` is the logical time of the request, or 0 if unknown. */
+  /**
+   * Checks and records one delivery of a job.
+   *
+   * @param number Which delivery of the job this is, counted from 1.
+   * @param began The logical time at which the consumer asked for jobs, or 0 if that is unknown.
+   */
   #deliver(index: number, number: number, began: number): void {
     const { received, end } = this.#job(index);
     if (number > this.#maxDeliveries) fail(index, `doubled: delivery ${number} of ${this.#maxDeliveries}`);

@@ -1,8 +1,8 @@
 /**
  * The stress workload for consumer groups. One producer appends jobs to a named log, and the consumers of one group
- * process them. Half of the consumers call `receive`, and then acknowledge, extend, release or abandon each job. The
- * other half call `work`, and are repeatedly stopped and restarted. Some jobs always fail, and so become dead letters.
- * Finished jobs are trimmed from the log. group-checker.ts checks what the consumers observe.
+ * process them. Half of the consumers call `group.receive`, and then acknowledge, extend, release or abandon each job.
+ * The other half pass a handler to `group.work`, and are repeatedly stopped and restarted. Some jobs always fail, and
+ * so become dead letters. Finished jobs are trimmed from the log. group-checker.ts checks what the consumers observe.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ConsumerGroup } from '../../../apps/logs/client/consumer-group.ts';
@@ -121,7 +121,10 @@ class GroupsWorkload implements Workload {
     this.#checker.finish(counts.appended);
   }
 
-  /** Checks that the group's progress and all dead letters have survived. Most dead letters are now in data blobs. */
+  /**
+   * Checks that the group's progress and all dead letters can still be read from these servers. By now, most dead
+   * letters have been flushed, so this also tests the data blobs.
+   */
   async readAgain({ workers, tls }: Servers): Promise<void> {
     await using client = await Client.connect({ workers, tls });
     const logs = new NamedLogs(client);
@@ -189,7 +192,7 @@ class GroupsWorkload implements Workload {
   async #consume(group: ConsumerGroup, random: Random): Promise<void> {
     const received = this.#checker.beginReceive();
     const options = { max: random.integer(1, MAX_AT_ONCE), waitMillis: WAIT_MILLIS, signal: this.#clients.signal };
-    // `receive` counts as a read: it may return without writing, so it does not show that the cluster accepts writes.
+    // `receive` may succeed without a write, so it does not show that the cluster accepts writes. Record it as a read.
     const ending = await this.#clients.call('read', () => group.receive(options));
     if (ending.kind !== 'answered') return;
     for (const message of ending.value) checkJob(message);

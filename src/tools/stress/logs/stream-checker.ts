@@ -1,8 +1,9 @@
 /**
  * Checks that the readers of one stream in a stress run all see the same messages, with none lost, duplicated or
- * reordered. A position in the stream is the number of messages before it. The first reader to reach a position must
- * find the next unread message of some producer there. Every later reader must find the same message. A violation
- * throws WrongAnswer.
+ * reordered. A position in the stream is the number of messages before it. Several producers write concurrently, so
+ * the order is not known in advance: the first reader to reach a position establishes which message is there. That must
+ * be the next message of one of the producers. Every later reader must find the same message. A violation throws
+ * WrongAnswer.
  */
 import { sum } from '../../../base/statistics.ts';
 import { WrongAnswer } from '../answers.ts';
@@ -18,13 +19,14 @@ export const START: Bookmark = { position: 0, offset: '-1' };
 
 export class StreamChecker {
   readonly name: string;
-  /** These three arrays hold, for each producer, the number of its last sent, acknowledged and read message. */
+  /** A producer numbers its messages from 1. These arrays hold each producer's last number sent, acknowledged, read. */
   readonly #sent: number[];
   readonly #acknowledged: number[];
   readonly #read: number[];
   /** The messages that readers have seen, in stream order. The first `#forgotten` of them have been dropped. */
   readonly #order: Omit<Message, 'text'>[] = [];
   #forgotten = 0;
+  /** The server is allowed to have trimmed the messages before this position. */
   #mayBeTrimmed = 0;
 
   constructor(name: string, producers: number) {

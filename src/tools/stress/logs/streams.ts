@@ -2,6 +2,9 @@
  * The stress workload for Durable Streams over HTTP, using the protocol's official client. Each stream has idempotent
  * producers, a live reader at each worker, and a reader that catches up from old offsets. Messages that all live
  * readers have passed are eventually trimmed. stream-checker.ts checks what the readers see.
+ *
+ * A "position" is a number of messages from the start of a stream. A "bookmark" is a position together with the offset
+ * that the server gave for it, so that a reader can start there.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { DurableStream, IdempotentProducer, type LiveMode, stream } from '@durable-streams/client';
@@ -17,9 +20,11 @@ import type { Message } from './messages.ts';
 import { type Bookmark, START, StreamChecker } from './stream-checker.ts';
 
 /**
- * `keeps` is the number of messages that a trim leaves, and `restMillis` is the producers' mean pause. The quiet
- * stream's messages share data blobs with those of the other streams, but are trimmed much later. This makes those data
- * blobs need compaction, so that compaction is tested too.
+ * The streams of the workload. `keeps` is the number of messages that a trim leaves, and `restMillis` is the mean pause
+ * between two bursts of a producer.
+ *
+ * `stress-quiet` exists to test compaction. Its messages share data blobs with those of the other streams, but are
+ * trimmed much later. So those data blobs end up with only a few messages that are still needed, and get compacted.
  */
 const STREAMS = [
   { name: 'stress-short', keeps: 300, restMillis: 30 },
@@ -61,9 +66,9 @@ const LOST_ANSWERS = 0.02;
 
 /**
  * Returns a `fetch` that acts like a load balancer over the addresses in `workers`: if a worker does not answer, the
- * request is repeated at a random worker. The official producer needs this, because it gives up after one failure. Some
- * answered requests are repeated too, to test idempotence. Before each repeat, `onRepeat` is called with the reason and
- * the start time of the previous attempt.
+ * request is repeated at a random worker. The official client's producer needs this, because it gives up after one
+ * failure. To test idempotence, a few answers are discarded on purpose, and their requests are repeated too.
+ * @param onRepeat Called before each repeat, with the reason and with the time at which the failed attempt began.
  */
 function balancedFetch(
   workers: readonly string[],
@@ -217,8 +222,9 @@ class StreamsWorkload implements Workload {
     this.#producers += 1;
     clients.repeat(async () => {
       const startMillis = performance.now();
-      // After a restart, the first message is sent alone. In a burst, a later request could overtake the first request
-      // of the producer's new epoch, and the protocol requires the server to refuse such a request with status 400.
+      // A restarted producer begins a new epoch, and the server must refuse (status 400) any request of that epoch that
+      // arrives before the epoch's first request. The requests of a burst can overtake each other, so after a restart
+      // the first message is sent alone.
       for (let left = hasRestarted ? 1 : random.integer(1, MAX_BURST); left > 0; left--)
         producer.append(JSON.stringify(checker.next(number)));
       await producer.flush();
@@ -280,8 +286,8 @@ class StreamsWorkload implements Workload {
       const response = await stream<Message>({ ...options, signal: ending.signal });
       let { position } = from;
       return await new Promise<Ending>((resolve, reject) => {
-        // A read that is not live is resolved in the subscriber below, not here. The official client may close the
-        // response before it calls that subscriber.
+        // Only a live read ends when the response closes. Any other read ends in the `subscribeJson` callback below,
+        // because the official client may close the response before it has passed the messages to that callback.
         response.closed.then(() => live !== false && resolve('done'), reject);
         ending.signal.addEventListener('abort', () => resolve('done'));
         response.subscribeJson(({ items, offset, upToDate }) => {
@@ -306,9 +312,12 @@ class StreamsWorkload implements Workload {
   }
 
   /**
-   * Trims the stream periodically. A trim takes a log index, but readers have positions, which count messages. So each
-   * round notes the log's last index, with a lower and an upper bound for the position at that index. The log is
-   * trimmed up to a noted index once all live readers are `keeps` messages beyond that upper bound.
+   * Trims the stream periodically, but only messages that all live readers have read.
+   *
+   * `truncatePrefix` takes an index of the named log, while readers know only positions, and the exact position of an
+   * index is unknown. So each round notes the log's last index in `ends`, with two bounds for its position: `atLeast`
+   * is the number of messages acknowledged before the index was read, and `atMost` is the number sent afterwards. The
+   * log is trimmed up to a noted index once every live reader has reached the position `atMost + keeps`.
    */
   #keepTrimming(state: StreamState): void {
     const { checker, keeps, readers } = state;
@@ -327,7 +336,8 @@ class StreamsWorkload implements Workload {
       checker.mayTrim(end.atMost);
       if ((await this.#clients.call('write', () => log.truncatePrefix(end.index))).kind !== 'answered') return;
       this.#counts.trims += 1;
-      // Keep the bookmarks that this trim has cut off until the next trim, so that readers also try trimmed offsets.
+      // Discard only the bookmarks that the previous trim cut off. Those that this trim has cut off stay for now, so
+      // that catch-up reads also test offsets that are gone.
       state.bookmarks = state.bookmarks.filter(({ position }) => position >= Math.max(1, trimmed));
       checker.forget(trimmed);
       trimmed = end.atLeast;

@@ -12,7 +12,10 @@ import { WrongAnswer } from '../answers.ts';
  */
 export type Answered = Outcome & { index: number; command: string; answer: string | null; digest?: string | undefined };
 
-/** The number of replayed entries to remember. The replay gets far less than this ahead of a call's answer. */
+/**
+ * The number of replayed entries to remember. The replay may pass an entry before its caller has the answer, and the
+ * entry must still be remembered when that answer arrives. The replay's lead is far smaller than this number.
+ */
 const KEPT_ENTRIES = 20_000;
 
 export class ReplayChecker {
@@ -76,8 +79,8 @@ export class ReplayChecker {
       throw new WrongAnswer(`${text} as entry ${index}, but the log does not have that call: it is lost`);
     entry.isAcknowledged = true;
     if (answer === null) return;
-    // Answers that contain error messages are not compared, because the wording depends on the version of Node.js.
-    // See `StateMachine.comparable`.
+    // If the call failed, or its result quotes an error message (`isWorded`), compare only how it ended. The wording of
+    // errors depends on the version of Node.js. See `StateMachine.comparable`.
     if (entry.ending !== ending || (entry.answer !== answer && ending !== 'failed' && !entry.isWorded))
       throw new WrongAnswer(`not deterministic: as entry ${index}, ${text}, but in a replay it ${entry.text}`);
     this.counts.replies += 1;

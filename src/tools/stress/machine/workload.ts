@@ -22,10 +22,13 @@ import { ReplayChecker } from './checker.ts';
 
 const CALLERS = 6;
 const REST_MILLIS = 30;
-/** Each call that is not yet replayed lengthens the callers' longest pause by this, so that the replay can keep up. */
+/**
+ * A caller pauses for a random time before each call, of at most REST_MILLIS. That maximum grows by LAG_MILLIS for each
+ * answered call that the replay has not reached yet, so that the replay can keep up.
+ */
 const LAG_MILLIS = 4;
 const POLL_MILLIS = 500;
-/** The number of replies that must be compared with the replay between two faults. */
+/** The next fault waits until this many more replies have been compared with the replay. */
 const REPLIES_BETWEEN = 50;
 
 /**
@@ -119,7 +122,7 @@ export async function openMachine(machine: UserMachine, context: WorkloadContext
     for (const [key, { index, digest }] of reported) {
       if (index <= checker.index) reported.delete(key);
       const expected = checker.entries.findLast((entry) => entry.index <= index)?.digest;
-      // A digest from beyond the replay's position may differ just because of commands that are not replayed yet.
+      // If the replay has not reached `index` yet, a different digest proves nothing: commands may lie in between.
       if (expected === undefined || (index > checker.index && expected !== digest)) continue;
       if (expected !== digest)
         throw new WrongAnswer(`not deterministic: after entry ${index}, a worker has another state than a replay`);
@@ -140,8 +143,9 @@ export async function openMachine(machine: UserMachine, context: WorkloadContext
     },
     closePhase: async () => clients.check(),
     async finish() {
-      // Let the callers continue during this wait. `compareStates` reports a wrong digest only once the replay has
-      // reached the digest's index, which may take a later command.
+      // Wait until a digest that covers all calls so far has been compared. The callers keep calling meanwhile, because
+      // `compareStates` reports a wrong digest only once the replay has reached the digest's index. The replay advances
+      // only with commands, so that may take one more command.
       const index = checker.entries[0]?.digest === undefined ? 0 : acknowledgedIndex;
       await clients.until("a digest of the workers' state", () => comparedIndex >= index);
       isCalling = false;

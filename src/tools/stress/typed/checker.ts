@@ -1,9 +1,10 @@
 /**
- * Checks the typed state machine of a stress run (machine.ts). The state machine numbers every call and every fired
- * timer, and writes each as an event to a named log. The checker compares these events with what clients observe:
+ * Checks the typed state machine of a stress run (machine.ts). Clients call that machine to set and cancel timers. The
+ * machine numbers every call and every fired timer, and writes each as an event to a named log. Other clients, the
+ * watchers, subscribe to the count of events. The checker compares the events with what the clients observe:
  * - A call takes effect at most once, even if it is repeated, and its answer is the number of its event.
  * - Each timer that is not cancelled or replaced fires exactly once, not early, and in the order of the due times.
- * - A watcher is a client that subscribes to the count of events. Its count never falls, and ends at the final count.
+ * - The count that a watcher sees never falls, and finally equals the number of events.
  *
  * A violation throws WrongAnswer.
  */

@@ -28,9 +28,9 @@ const events = { [EVENTS]: trusted<LoggedEvent>() };
 const nameIn = (version: number): string => `v${version}`;
 
 /**
- * Defines the given version of the state machine. The first argument is the module `scriptorium/machine`. The module
- * that ../releases.ts generates imports it by that name, as a user's module would, which this file cannot do from
- * inside the package.
+ * Defines the given version of the state machine. The first argument is the module `scriptorium/machine`. The machine
+ * should import it by that name, as a user's machine does, but this file cannot do so from inside the package. So
+ * ../releases.ts generates a module that imports it and passes it in.
  */
 export function stressMachine({ defineMachine, Refusal }: typeof Library, version: number) {
   const count = ({ counts }: State): number => counts[nameIn(version)] ?? Number.NaN;

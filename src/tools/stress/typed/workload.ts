@@ -29,8 +29,9 @@ const REST_MILLIS = 40;
 const DELAYS_MILLIS = [0, 50, 1_000, 10_000];
 /** The number of timers that must fire between two faults. */
 const FIRED_BETWEEN = 30;
-/** A caller picks a timer to cancel or replace from the last RECENT_TIMERS, and a call to repeat from RECENT_CALLS. */
+/** How many of the latest timers a caller may cancel or replace. */
 const RECENT_TIMERS = 50;
+/** How many of the latest calls a caller may repeat. */
 const RECENT_CALLS = 2_000;
 
 interface KeyedCall {

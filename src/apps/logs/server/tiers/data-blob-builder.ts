@@ -1,15 +1,18 @@
 /**
- * Builds one data blob for the leader's flusher (flusher.ts). The builder collects the work that the state machine has
- * planned until there is enough for a data blob, and then carries it out:
+ * Builds one data blob for the leader's flusher (flusher.ts). The flusher asks the state machine for work, and gets
+ * answers of the type `Plan`. The builder collects that work until there is enough for a data blob, and then carries it
+ * out:
  *
  * 1. It proposes the trims, which drop old records.
  * 2. It prepares the content: flushes bring records from memory, and compactions copy them from other data blobs.
  * 3. It opens a data blob, stores it on the scribes, and proposes a commit operation. That operation lists one "move"
  *    for each run of consecutive records that the data blob holds.
  *
- * If possible, the scribes get a `DataBlobPlan` instead of the bytes, and assemble the data blob from their own disks.
- * It is harmless if a step fails or its work has become stale, because the named logs point to the new data blob only
- * once the state machine has accepted the commit operation.
+ * If possible, the scribes are not sent the bytes. They get a `DataBlobPlan` instead, which tells them how to assemble
+ * the data blob from their own disks. The code calls this "local". A `DataBlobPlan` is not the same as a `Plan`.
+ *
+ * It is harmless if a step fails, or if a log has changed since the work was planned. The named logs point to the new
+ * data blob only once the state machine has accepted the commit operation.
  */
 import { isScriptoriumError } from '../../../../base/errors.ts';
 import { assert } from '../../../../core/assert.ts';
@@ -39,15 +42,19 @@ const ENOUGH_ENTRY_BYTES = MAX_ENTRY_BYTES - (MAX_PLANNED + 2) * (MOVE_BYTES + 2
 /** The builder is full with this many extents. This bounds the memory and time that tiny extents take. */
 const ENOUGH_EXTENTS = 20_000;
 /**
- * Limit for the size of a `DataBlobPlan`. It is low because the plan is a log entry, so the scribes write any records
- * inside the plan twice: to the log and to the data blob. The other half of the maximum leaves room for one more `add`.
+ * The builder stops being local (`isLocal`) when the content of its flushes reaches this size. The size is half the
+ * maximum of a `DataBlobPlan`, which leaves room for one more call of `add`. Much content in a `DataBlobPlan` is also
+ * wasteful: it is a log entry, so the scribes write any records in it twice, to the log and to the data blob.
  */
 const ENOUGH_CONTENT_BYTES = MAX_PLAN_BYTES / 2;
 
 /** Thrown if too few scribes could assemble a data blob from their own disks. Sending them the bytes may still work. */
 export class NotAssembled extends Error {}
 
-/** Proposes an operation, and resolves with the value of its answer. The value is 0 if the operation was stale. */
+/**
+ * Proposes an operation, and resolves with the number that the state machine answers. The number is 0 if the operation
+ * was stale, which means that it no longer fitted the state when it was applied.
+ */
 export const send = async ({ sender }: DataBlobBuilderHost, operation: TierOperation): Promise<number> =>
   (await sender.send(operation)).value;
 
@@ -117,9 +124,10 @@ export class DataBlobBuilder {
   }
 
   /**
-   * Carries out the collected work. If an extent cannot be read, completes all other work, and then throws. Trims come
-   * first, because they free disk space and need none. `readsArchive` is true if some of the data blobs to be read are
-   * cold. The scribes may have deleted those, so they cannot be asked to assemble the new data blob.
+   * Carries out the collected work. Trims come first, because they free disk space and need none. If an extent cannot
+   * be read, completes all other work, and then throws.
+   * @param readsArchive True if the work reads cold data blobs. The scribes may have deleted their copies of those, so
+   * they are not asked to assemble the result of a compaction.
    */
   async carryOut(readsArchive: boolean): Promise<void> {
     const trimError = await this.#trim();
@@ -178,8 +186,8 @@ export class DataBlobBuilder {
     const moves = this.#flushes.map(({ move }) => move);
     if (moves.length === 0) return;
     let dataBlob = 0;
-    // One log entry can carry many operations, but can open only one data blob. The answer is 0 if another builder's
-    // operation in the same entry has opened that data blob. In that case, try again.
+    // A data blob's id is the index of the log entry that opens it, so one entry can open only one data blob. If
+    // another builder's operation comes first in the same entry, the answer is 0. In that case, try again.
     while (dataBlob === 0) dataBlob = await send(this.#host, { kind: TIER_OPERATION.openDataBlob });
     await this.#store(dataBlob);
     await send(this.#host, { kind: TIER_OPERATION.commitDataBlob, dataBlob, moves });
@@ -193,8 +201,8 @@ export class DataBlobBuilder {
         this.#flushes.map(({ content }) => content),
       );
     await dataBlobs.assemble(dataBlob, this.#flushes.map(planOf)).catch((cause: unknown) => {
-      // NotAssembled makes the flusher send the bytes instead. That is worth trying for any error code, because the
-      // error comes from one scribe only, and the other scribes may merely be missing the source bytes.
+      // NotAssembled makes the flusher send the bytes instead. That is worth trying whatever the error's code is. The
+      // code describes the failure of only one scribe, and the others may have failed just for lack of source bytes.
       throw !isScriptoriumError(cause) ? cause : new NotAssembled(cause.message, { cause });
     });
   }
@@ -208,9 +216,12 @@ function moveOf({ log, id, extents }: Compaction, bytes: number): Move {
 const HEADER = Buffer.alloc(RECORD_HEADER_BYTES);
 
 /**
- * Adds instructions to `plan` that copy an extent. The extent's first record may be stored with the time 0, which means
- * "the extent's `oldestMillis`". That would be wrong in a merged extent, so the plan supplies the real time. If the
- * extent has only one record, that record's length is known too, and the plan supplies its whole header.
+ * Adds instructions to `plan` that copy an extent into a merged extent.
+ *
+ * A record's header holds its length and its time. In an extent's first record, the time 0 stands for the extent's
+ * `oldestMillis`. In the middle of a merged extent, 0 would stand for the time of the preceding record. So the first
+ * record's time is not copied: the plan contains the real time. If the extent has only one record, the record's length
+ * is known too, and the plan contains the whole header.
  */
 function planCopy(plan: DataBlobPlan, { dataBlob, offset, count, bytes, oldestMillis }: Extent): void {
   HEADER.writeUInt32LE(bytes - RECORD_HEADER_BYTES);

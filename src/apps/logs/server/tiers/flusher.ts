@@ -5,13 +5,15 @@
  * - Flushing moves the tails (each log's newest records, which are in memory) into data blobs on the scribes.
  * - Compaction merges small extents, empties data blobs that are mostly unused, and enforces retention.
  *
- * Each job sweeps over all logs. It asks the state machine for plans (../../state/tiers/planner.ts), and passes them
- * to a `DataBlobBuilder`, which carries them out. If either job falls behind, `admit` makes appends wait.
+ * Each job works in sweeps. A sweep is one pass over all logs, and advances in steps of at most one data blob. In each
+ * step, the job asks the state machine for plans (../../state/tiers/planner.ts), and passes them to a
+ * `DataBlobBuilder`, which carries them out. If either job falls behind, `admit` makes appends wait.
  *
  * The flusher also sends the catalog to the scribes. The catalog lists the data blobs that the state machine still
  * needs, so that the scribes can delete all other data blobs.
  *
- * The flusher sleeps while nothing is due. It has no durable state: a new leader starts from the catalog.
+ * The flusher wakes up in rounds: it reads the catalog, and starts the work that is due. Between rounds it sleeps. It
+ * has no durable state: a new leader starts from the catalog.
  */
 
 import { systemClock } from '../../../../base/clock.ts';
@@ -45,11 +47,14 @@ interface Sweep {
 
 const NEVER = Number.POSITIVE_INFINITY;
 /**
- * Appends wait while more than this many extents await compaction. Otherwise fast writers could create extents faster
- * than they are merged, and the list of extents would fill the workers' memory.
+ * Appends wait while more than this many extents are "owed", which means that they await compaction. Otherwise fast
+ * writers could create extents faster than they are merged, and the list of extents would fill the workers' memory.
  */
 const MAX_OWED_EXTENTS = 2 ** 20;
-/** The least amount by which a compaction step reduces `#owedExtents`, so that appends resume before the sweep ends. */
+/**
+ * Each compaction step lowers the count of owed extents by at least this much, so that waiting appends can resume
+ * before the sweep ends.
+ */
 const STEP_EXTENTS = 2048;
 /**
  * The pause after a compaction sweep, as a multiple of the sweep's `planningMillis`. Planning occupies the state
@@ -66,9 +71,9 @@ export class Flusher {
   readonly #errors = new Map<Job, string>();
   readonly #flushing = newSweep(true, []);
   #compacting: Sweep = { ...newSweep(false, []), next: null };
-  /** When the tails must be flushed, even if they are small. `#flushAt` and `#compactAt` are times of `systemClock`. */
+  /** The time of `systemClock` at which the tails must be flushed, even if they are small. */
   #flushAt = NEVER;
-  /** The earliest start of the next compaction sweep. */
+  /** The time of `systemClock` before which the next compaction sweep must not start. */
   #compactAt = 0;
   /** Whether a command was applied since the last compaction sweep began. */
   #hasChanged = true;
@@ -81,7 +86,7 @@ export class Flusher {
    * Whether the latest compaction step reads from the archive. Appends never wait for such a step, as it may be slow.
    */
   #readsArchive = false;
-  /** An estimate of the new extents that compaction has not yet visited. */
+  /** An estimate of the number of new extents that await compaction. */
   #owedExtents = 0;
   /**
    * Number of data blobs that this worker had to send in full, because too few scribes could assemble them from the
@@ -126,8 +131,9 @@ export class Flusher {
   }
 
   /**
-   * Notes that an out-of-line value will create `extents` small extents, which compaction must merge. This raises
-   * `#owedExtents` only up to a cap, because a command that is refused and retried is counted again on every attempt.
+   * Notes that an out-of-line value will create `extents` small extents, which compaction must merge. A command that is
+   * refused and retried is counted again on every attempt. To limit that overcount, this method raises `#owedExtents`
+   * only to a little above MAX_OWED_EXTENTS.
    */
   expectSmall(extents: number): void {
     const owed = Math.min(this.#owedExtents + extents, MAX_OWED_EXTENTS + 4 * STEP_EXTENTS);
@@ -209,9 +215,10 @@ export class Flusher {
     const wasCompacting = this.#compactionStep !== null;
     let catalog = await this.#catalog();
     if (!this.#leads) return;
-    // A data blob is opened in the catalog, then written, then committed. If no compaction step was running, no write
-    // is in progress, so any open data blob was left by a failed attempt of this or an earlier leader. Commit it as
-    // empty, so that the scribes can delete the parts that they have received.
+    // A data blob is opened in the catalog, then written, then committed. Flushes happen only within a round, so only a
+    // compaction step can have been writing while the catalog was read. If no step was running, any open data blob was
+    // left by a failed attempt of this or an earlier leader. Commit it as empty, so that the scribes can delete the
+    // parts that they have received.
     if (!wasCompacting)
       for (const dataBlob of catalog.writing)
         await send(this.#host, { kind: TIER_OPERATION.commitDataBlob, dataBlob, moves: [] });
@@ -243,8 +250,9 @@ export class Flusher {
     const sweep = this.#flushing;
     const isDone = await this.#attempt('flushing', () => this.#step(sweep));
     if (isDone) this.#errors.delete('flushing');
-    // If the step stopped inside a log, resume at the start of that log's tail. A tail must be flushed in order, and
-    // its earlier records are still in memory if the state machine rejected this step's data blob.
+    // If the step stopped inside a log, resume at the start of that log's tail, not at the place where it stopped. If
+    // the state machine rejected this step's data blob, the records before that place are still in the tail, and a tail
+    // must be flushed in order.
     sweep.next = sweep.next === null ? null : { log: sweep.next.log, index: 0 };
     if (sweep.next !== null) return;
     sweep.next = SWEEP_START;
@@ -342,8 +350,8 @@ export class Flusher {
     this.#measured(tailBytes, maxTailBytesOf(flushing));
     this.#flushAt = tailBytes === 0 ? NEVER : Math.min(this.#flushAt, systemClock.now() + flushing.flushMillis);
     if (tailBytes === 0) this.#errors.delete('flushing');
-    // The number of live data blobs can stand in for their ids. While `through` and `open` stay the same, data blobs
-    // can only be removed, so any change alters that number.
+    // The fingerprint needs only the number of live data blobs, not their ids. While `through` and `open` stay the
+    // same, data blobs can only be removed, so any change alters that number.
     const fingerprint = `${through} ${live.filter((id) => !open.includes(id)).length} ${open}`;
     if (through === 0 || fingerprint === this.#sentCatalog) return catalog;
     if (await this.#attempt('sending the catalog', () => dataBlobs.retain({ index, through, live, open }))) {
@@ -399,8 +407,8 @@ const MAX_VICTIMS = 4096;
 export class Victims {
   readonly #smallBytes: number;
   /**
-   * The lowest count of small data blobs since they were last chosen as victims. They are chosen again only when the
-   * count has doubled. Otherwise compaction would repeat forever whenever it cannot reduce the count.
+   * The lowest count of small data blobs since they were last chosen as victims. Small data blobs are chosen again only
+   * when there are twice as many as this. Otherwise compaction would repeat forever if it cannot reduce their count.
    */
   #smallDataBlobs = 0;
 
@@ -425,8 +433,8 @@ export class Victims {
 }
 
 /**
- * Returns the data blobs whose size exceeds `factor` times the bytes in them that are still needed. Returns an empty
- * list if all of `dataBlobs`, taken together, stay within that ratio.
+ * Returns the data blobs whose size exceeds `factor` times the bytes in them that are still needed. But if the total
+ * size of `dataBlobs` is at most `factor` times their total needed bytes, returns an empty list.
  */
 function wasteful(dataBlobs: readonly DataBlobUsage[], factor: number): readonly DataBlobUsage[] {
   const excessOf = ({ bytes, usedBytes, hasOutOfLineValues }: DataBlobUsage): number =>

@@ -1,6 +1,6 @@
 /**
- * Reads many extents for compaction and trimming, with few requests. Within a data blob, the extents are sorted by log.
- * So the extents of neighbouring logs lie side by side, and one request can cover several extents.
+ * Reads many extents of named logs with few requests, for compaction and trimming. A data blob holds its extents back
+ * to back, sorted by log, so one request can cover the extents of several logs.
  */
 import type { DataBlobStore } from '../../../../net/rpc/data-blobs.ts';
 import { spansOf } from '../../../../wire/data-blob.ts';
@@ -19,6 +19,7 @@ export async function loadExtents(
   extents: readonly Extent[],
   take: (extent: Extent, records: Uint8Array) => void,
 ): Promise<unknown> {
+  // An extent that is not in a data blob yet carries its bytes in `records`, and needs no request.
   for (const extent of extents) if (extent.records !== undefined) take(extent, recordsOf(extent, extent.records));
   const flushed = extents.filter(({ records }) => records === undefined);
   const spans = spansOf(

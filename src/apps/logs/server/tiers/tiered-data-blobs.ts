@@ -64,8 +64,8 @@ export class TieredDataBlobs implements DataBlobStore {
 
   /**
    * Reads from the archive. While the archive is failing, only one read at a time tries it, and the others fail
-   * immediately. A worker limits its concurrent reads, so reads that hang on the archive could otherwise block all
-   * reads from the scribes.
+   * immediately. The reason is that a worker runs a limited number of reads at once, from both tiers together. Reads
+   * that hang on the archive could use up that limit, and block all reads from the scribes.
    */
   async #fromArchive(cold: ColdTier, id: number, offset: number, length: number): Promise<Uint8Array> {
     if (this.#failure !== null && this.#reading > 0) throw unreachable(cold, id, this.#failure);

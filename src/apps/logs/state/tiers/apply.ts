@@ -36,7 +36,10 @@ export function applyFlusherOperation(logs: Logs, operation: Exclude<TierOperati
   return operation.kind === TIER_OPERATION.cut ? cut(logs, operation) : commit(logs, operation);
 }
 
-/** Points the logs at the records' new places in `dataBlob`. Answers with the number of moves that were still valid. */
+/**
+ * Records that `dataBlob` has been written. Each of the `moves` names records of one log that were copied into the data
+ * blob, and points that log at the copy. Answers with the number of moves that were still valid.
+ */
 function commit(logs: Logs, { dataBlob, moves }: CommitDataBlob): Answer {
   const size = moves.reduce((sum, { bytes }) => sum + bytes, 0);
   let taken = 0;
@@ -54,8 +57,8 @@ function commit(logs: Logs, { dataBlob, moves }: CommitDataBlob): Answer {
 }
 
 function cut(logs: Logs, operation: Cut): Answer {
-  // During the hold after a restore, nothing may be trimmed. A new leader can plan a cut before it has applied the
-  // entry that begins the hold, so the check in planner.ts is not enough.
+  // Nothing may be trimmed while retention is suspended after a restore. planner.ts checks that too, but a new leader
+  // can plan a cut before it has applied the entry that suspends retention.
   if (logs.isHeld) return STALE;
   const records = recordsOf(logs, operation);
   const { maxAgeMillis, maxBytes } = operation.retention;

@@ -60,7 +60,8 @@ export class Extents {
     const stored = this.#stored;
     if (this.#length === 0) return null;
     if (typeof stored !== 'string') return this.at(this.#length - 1);
-    // Scan back over FIELDS varints. Each varint ends with a character below BASE.
+    // In the string, each number is a varint whose last character is below BASE (see `encodeNumbers`).
+    // Scan back over the FIELDS numbers of the last extent.
     let start = stored.length;
     for (let ends = 0; start > 0 && (stored.charCodeAt(start - 1) >= BASE || ends++ < FIELDS); ) start--;
     return this.#extentIn(decodeNumbers(stored, start), 0);

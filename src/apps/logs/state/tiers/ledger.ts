@@ -2,6 +2,10 @@
  * Space accounting for the state machine of named logs. The ledger counts the bytes that all logs together hold in
  * memory, and the bytes that they use in each data blob. When a data blob's used bytes reach 0, the ledger forgets that
  * data blob. It is then missing from the catalog (the list of needed data blobs), so the scribes delete it.
+ *
+ * Data blobs are filled in two ways:
+ * - The flusher opens a data blob to get an id (`open`), writes it to the scribes, and then commits it (`commit`).
+ * - Out-of-line values are appended to one data blob at a time (`openForOutOfLineValues`), which needs no commit.
  */
 
 import type { DataBlobRange } from '../../../../core/types.ts';
@@ -27,7 +31,8 @@ export class Ledger {
   /** The highest id of a data blob that was ever opened. */
   #lastDataBlob = 0;
   /**
-   * The data blobs that are open and can still be committed. Maps each id to the number of data blobs opened after it.
+   * The data blobs that the flusher has opened and can still commit. Maps each id to the number of data blobs that were
+   * opened after it.
    */
   readonly #writing = new Map<number, number>();
   /** Id of the data blob that currently receives out-of-line values; 0 if there is none. */
@@ -99,7 +104,10 @@ export class Ledger {
     if (known !== undefined) known.bytes = this.#outOfLineBytes;
   }
 
-  /** Notes a newly opened data blob, and abandons any open data blob that now has MAX_LATER_DATA_BLOBS successors. */
+  /**
+   * Notes a newly opened data blob. An uncommitted data blob is abandoned once MAX_LATER_DATA_BLOBS others have been
+   * opened after it. It can then no longer be committed.
+   */
   #opened(id: number): void {
     this.#lastDataBlob = Math.max(this.#lastDataBlob, id);
     for (const [earlier, later] of this.#writing)

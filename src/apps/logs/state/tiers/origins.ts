@@ -11,8 +11,8 @@ import { DataBlobPlan } from '../../../../wire/data-blob-plan.ts';
 import { RECORD_HEADER_BYTES, recordAfter } from '../../format/records.ts';
 
 /**
- * A record below this size is copied into the plan, because a reference is not worth it: a reference takes 34 bytes,
- * and makes each scribe read the log entry.
+ * A smaller record is copied into the plan instead of being referred to. A reference would not be worth its cost: it
+ * takes 34 bytes, and makes each scribe read the log entry.
  */
 const MIN_NAMED_BYTES = 256;
 /** Each origin is stored as three numbers: the record's index, its log entry's index, and its offset in the command. */
@@ -27,7 +27,7 @@ export interface Source {
 
 /**
  * Returns true if the origin of `record` should be tracked: the record is large enough, and its bytes lie within the
- * command. Events and dead letters fail the second test, because the state machine builds them in other memory.
+ * command. The bytes of a dead letter or of a typed machine's event do not, because the state machine builds them.
  */
 export const comesFrom = ({ command }: Source, record: Uint8Array): boolean =>
   record.length >= MIN_NAMED_BYTES &&

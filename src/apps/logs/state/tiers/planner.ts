@@ -3,8 +3,8 @@
  * asks for one of two kinds of plan:
  *
  * - A flush plan lists in-memory records to write to a data blob.
- * - A compaction plan lists records to trim, small extents to merge, and extents to move out of victims. A victim is a
- *   data blob that the flusher wants to empty.
+ * - A compaction plan lists records to trim, small extents to merge, and extents to move out of victims. An extent is a
+ *   run of one log's records in one data blob. A victim is a data blob that the flusher wants to empty.
  *
  * The state machine applies no commands while a query runs. So each plan covers a bounded amount of work, and says
  * where the next plan should continue.
@@ -22,21 +22,21 @@ import { Ledger } from './ledger.ts';
 /** Maximum number of logs and extents that one query visits. */
 const MAX_VISITS = 10_000;
 /**
- * A plan is full once it covers this many bytes. It can exceed this limit by one extent and one record, which still
- * keeps it below 4 MiB.
+ * The upper bound for a query's `enoughBytes`: the number of bytes to copy or to read at which a plan is full. A plan
+ * can exceed that number by one extent and one record, and then still stays below 4 MiB.
  */
 const MAX_ENOUGH_BYTES = 1024 * 1024;
 const MAX_EXTENT_BYTES = 1024 * 1024;
 /**
  * A run of small extents is merged if it has at least MIN_MERGED extents, and their total size is at least GROWTH times
- * the size of the first extent.
+ * the size of the first extent. It is also merged at MAX_MERGED extents, or at half the desired size of an extent.
  */
 const MIN_MERGED = 8;
 const MAX_MERGED = 256;
 const GROWTH = 4;
 /**
  * An extent of large out-of-line values is normally not merged with others, because merging rewrites its bytes. But
- * each extent takes 48 bytes of memory. Once all logs together have this many extents, such extents are merged too.
+ * each extent takes 48 bytes of memory. So once all logs together have this many extents, that exemption ends.
  */
 const MAX_EXTENTS = 2 ** 20;
 
@@ -80,8 +80,8 @@ class Planner {
   }
 
   /**
-   * Plans to flush a log's in-memory records from `start` on. Returns the index to continue at, or null if the log is
-   * done.
+   * Plans to flush a log's in-memory records from the index `start` on: first the extents that are still `IN_MEMORY`,
+   * and then the tail. Returns the index at which the next plan must continue, or null if the log is done.
    */
   #flush(identity: LogIdentity, records: Records, start: number): number | null {
     const { extents, tail } = records;
@@ -157,6 +157,8 @@ class Planner {
     const isMany = end - position >= MIN_MERGED && sum >= GROWTH * records.extents.bytesAt(position);
     if (isMany || sum >= full || end - position === MAX_MERGED)
       return Array.from({ length: end - position }, (_, at) => records.ownPartOf(position + at));
+    // There is nothing to merge. Rewrite the extent alone if its data blob is a victim, or if it has a "foreign end":
+    // this log is a fork, and the extent ends with records that belong only to the original log.
     const isDue = this.#victims.has(records.extents.at(position).dataBlob) || records.hasForeignEnd(position);
     return isDue ? [records.ownPartOf(position)] : [];
   }
@@ -219,8 +221,8 @@ function dueMillisOf({ retention, extents, tail }: Records): number {
 }
 
 /**
- * Finds what a log must drop to fit into its `maxBytes`: all records before `index`, and `excessBytes` more from the
- * extent that begins at `index`.
+ * Finds what a log must drop to fit into its `maxBytes`. All records before the returned `index` must go. After that,
+ * the log is still `excessBytes` too large, and those bytes must come from the extent that begins at `index`.
  */
 function boundaryBySize(records: Records): { readonly index: number; readonly excessBytes: number } {
   const { extents, tail } = records;

@@ -12,8 +12,8 @@ const CHUNK_BYTES = 64 * 1024;
 /** When a buffer is full, its replacement has this many times the size that is needed. */
 const GROWTH = 1.5;
 /**
- * Up to `bytes`, a buffer grows by the larger factor `growth`. An allocation costs as much as several appends, and a
- * tail must grow from nothing again after every flush.
+ * A small buffer grows faster: by the factor `SMALL.growth`, up to the size `SMALL.bytes`. This saves allocations,
+ * each of which costs as much as several appends. Small buffers are common, because every flush empties the tail.
  */
 const SMALL = { bytes: 8 * 1024, growth: 4 };
 
