@@ -26,7 +26,7 @@ describe('a command that receives SIGINT', () => {
 
   test('bench prints no report if it has measured nothing yet', async () => {
     const { code, stdout, stderr } = await interrupted(/^bench 1\/2: /, ...bench, ...ports);
-    assert.match(stderr, /^scriptorium: ABORTED: told to stop/m);
+    assert.match(stderr, /^scriptorium: ABORTED: stopped before (any|the) load was measured/m);
     assert.deepEqual([code, stdout], [1, '']);
     assert.deepEqual(readdirSync(folder), []);
   });
@@ -34,7 +34,10 @@ describe('a command that receives SIGINT', () => {
   test('demo removes its cluster and prints no result', async () => {
     const { code, stdout, stderr } = await interrupted(/^1\/60 s /, 'demo', '--seconds', '60', ...ports);
     const [, directory = ''] = /^3 scribes, .* in (\/.*)$/m.exec(stderr) ?? [];
-    assert.match(stderr, /^scriptorium: ABORTED: told to stop/m);
+    assert.match(
+      stderr,
+      /^scriptorium: ABORTED: (the demonstration was interrupted|stopped before the load was measured)/m,
+    );
     assert.deepEqual([code, stdout], [1, '']);
     assert.notEqual(directory, '');
     assert.equal(existsSync(directory), false);

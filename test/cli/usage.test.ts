@@ -88,7 +88,11 @@ describe('usage', () => {
     ['two scribes of one name', ['init', '--dir', 'DIR/none', '--scribe', 'a=h:1,a=h:2'], /^.*same scribeId, a$/],
     ['a scribe without a directory', ['scribe'], /^--dir is needed$/],
     ['a worker without a cluster', ['worker', '--id', 'w', '--listen', '127.0.0.1:1'], /^--cluster is required/],
-    ['Redis users without an engine', ['worker', '--id', 'w', '--redis-users', 'f'], /^--redis-users requires --engine/],
+    [
+      'Redis users without an engine',
+      ['worker', '--id', 'w', '--redis-users', 'f'],
+      /^--redis-users requires --engine/,
+    ],
     [
       'a worker on port 0',
       ['worker', '--cluster', 'f', '--id', 'w', '--listen', '127.0.0.1:0'],

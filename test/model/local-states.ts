@@ -55,7 +55,9 @@ interface LocalState {
 function receiveCovering(setting: Setting, slot: number, part: ScribePart, envelope: Envelope): ScribePart[] {
   const isMore = setting.bounds.covering === 'more';
   if (isMore && envelope.content.kind === 'down')
-    return part.core._heard._leader?.key === envelope.from ? [announceLeaderGone(setting, slot, part, envelope)] : [];
+    return part.core._currentLeader._leader?.key === envelope.from
+      ? [announceLeaderGone(setting, slot, part, envelope)]
+      : [];
   return [part, lapse(setting, slot, part)].flatMap((before) => {
     const after = before === null ? null : receive(setting, slot, before, envelope);
     if (before === null || after === null || comesLater(before, after)) return [];
@@ -86,8 +88,8 @@ function comesLater({ core: before, pending }: ScribePart, { core: after, pendin
 
 /** Marks the scribe's leader as just heard. */
 function live(part: ScribePart): ScribePart {
-  const leader = part.core._heard._leader;
-  if (leader?.linked === true) leader.heardAt = part.now;
+  const leader = part.core._currentLeader._leader;
+  if (leader?.linked === true) leader.lastMessageAt = part.now;
   return part;
 }
 

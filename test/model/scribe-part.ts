@@ -15,8 +15,8 @@ import { copy, textOf } from './snapshot.ts';
 
 export type OpenScribe = ScribeCore & {
   readonly _log: { readonly _durableWrite: number; readonly _written: number };
-  readonly _heard: {
-    readonly _leader: { readonly key: PeerKey; heardAt: number; readonly linked: boolean } | null;
+  readonly _currentLeader: {
+    readonly _leader: { readonly key: PeerKey; lastMessageAt: number; readonly linked: boolean } | null;
     readonly _promise: { _term: number };
   };
   readonly _peers: ReadonlyMap<PeerKey, unknown>;
@@ -87,7 +87,7 @@ function start(setting: Setting, slot: number, disk: Disk, now: number): OpenScr
     Object.freeze({ electionTimeoutMinMillis, maxLeaseMillis: 0, presumedLeaseMillis: 0 }),
     now,
   ) as OpenScribe;
-  core._heard._promise._term = 0; // the model has no leases, so this term must not distinguish states
+  core._currentLeader._promise._term = 0; // the model has no leases, so this term must not distinguish states
   return core;
 }
 
@@ -184,11 +184,11 @@ export function flush(setting: Setting, slot: number, before: ScribePart): Scrib
 
 /** Advances the clock until the scribe's leader no longer counts as live. */
 export function lapse(setting: Setting, slot: number, before: ScribePart): ScribePart | null {
-  const leader = before.core._heard._leader;
+  const leader = before.core._currentLeader._leader;
   const { electionTimeoutMinMillis } = setting.options;
-  if (leader === null || !leader.linked || before.now - leader.heardAt >= electionTimeoutMinMillis) return null;
+  if (leader === null || !leader.linked || before.now - leader.lastMessageAt >= electionTimeoutMinMillis) return null;
   const part = copy(before);
-  part.now = leader.heardAt + electionTimeoutMinMillis;
+  part.now = leader.lastMessageAt + electionTimeoutMinMillis;
   carryOut(setting, slot, part, part.core.step({ kind: 'tick' }, part.now));
   return part;
 }

@@ -8,7 +8,7 @@
 
 /** Fields that hold a time on the core's clock. */
 const TIMES = new Set([
-  'heardAt',
+  'lastMessageAt',
   'answeredAt',
   'sentAt',
   'movedAt',

@@ -81,7 +81,7 @@ export class ScribeCore {
   /** The peers that have a link to this scribe now. */
   readonly #peers = new Map<PeerKey, Peer>();
   readonly #hardState: OwnHardState;
-  readonly #heard: CurrentLeader;
+  readonly #currentLeader: CurrentLeader;
   readonly #maxLeaseMillis: number;
   readonly #canTruncateFrom: (index: Index) => boolean;
   /**
@@ -113,7 +113,7 @@ export class ScribeCore {
     this.#reads = new ScribeReads(this.#log, this.#repair);
     this.#fetch = new ScribeFetch(this.#log, options);
     this.#hardState = new OwnHardState(this.#log, start.hardState);
-    this.#heard = new CurrentLeader(options, start.hardState.term, now);
+    this.#currentLeader = new CurrentLeader(options, start.hardState.term, now);
     this.#maxLeaseMillis = options.maxLeaseMillis;
     this.#commit = start.commit.index < start.logStart.index ? start.logStart : start.commit;
     this.#now = now;
@@ -161,15 +161,17 @@ export class ScribeCore {
   }
   /** The current leader, if it has a link to this scribe. */
   get leader(): WorkerIdentity | null {
-    const leader = this.#heard.leader;
+    const leader = this.#currentLeader.leader;
     return leader?.linked === true ? leader.identity : null;
   }
   /**
    * The scribe's progress in following the leader, or null if it has no link to a leader. `agreed` is the last index
    * that the scribe may acknowledge.
    */
-  get following(): (Pick<Leader, 'heardAt' | 'leaderTimeoutMillis' | 'commit'> & { readonly agreed: Index }) | null {
-    const { leader } = this.#heard;
+  get following():
+    | (Pick<Leader, 'lastMessageAt' | 'leaderTimeoutMillis' | 'commit'> & { readonly agreed: Index })
+    | null {
+    const { leader } = this.#currentLeader;
     return leader?.linked === true ? { ...leader, agreed: this.#agreed(leader).index } : null;
   }
   /** The last worker whose message was ignored because its term was implausibly far ahead (P26), or null. */
@@ -182,7 +184,7 @@ export class ScribeCore {
   }
   /** The time at which the driver must send the next `tick`. Infinite if no timeout is running. */
   get wakeAt(): number {
-    return Math.min(this.#fetch.wakeAt, this.#repair.wakeAt, this.#heard.wakeAt);
+    return Math.min(this.#fetch.wakeAt, this.#repair.wakeAt, this.#currentLeader.wakeAt);
   }
 
   /**
@@ -191,7 +193,7 @@ export class ScribeCore {
    * scribe must also have no other work, such as a vote request, a fetch or a repair.
    */
   get fastPathLeader(): Readonly<Leader> | null {
-    const { leader } = this.#heard;
+    const { leader } = this.#currentLeader;
     if (leader?.linked !== true || leader.term !== this.#commit.term || !this.#membership.mayStore) return null;
     if (leader.matched.index !== this.#log.tail.index || leader.term !== this.#log.durableTail.term) return null;
     if (leader.term !== this.#log.tail.term) return null;
@@ -201,7 +203,7 @@ export class ScribeCore {
 
   /** Returns the state from which the fast path starts. `unfinished` lists the writes that are not durable yet. */
   grant(leader: Readonly<Leader>, unfinished: readonly { write: number; writeSequence: number }[]): FastPathGrant {
-    assert(leader === this.#heard.leader, 'the fast path serves the current leader');
+    assert(leader === this.#currentLeader.leader, 'the fast path serves the current leader');
     assert(this.#hardState.isDurable, 'the fast path starts only when term and vote are durable');
     return {
       term: leader.term,
@@ -225,7 +227,7 @@ export class ScribeCore {
    * @param now The current time. It must not be earlier than the time at which the fast path made its report.
    */
   absorb(progress: FastPathProgress, durableWrite: number, now: number): void {
-    const { leader } = this.#heard;
+    const { leader } = this.#currentLeader;
     assert(leader !== null, 'the leader stays the same while the fast path runs');
     assert(progress.commit >= this.#commit.index, 'the fast path never lowers the commit index');
     assert(progress.acknowledged >= this.#acknowledged, 'the fast path never takes an acknowledgement back');
@@ -234,7 +236,8 @@ export class ScribeCore {
     for (const { tail } of progress.writes) this.#log.extend(tail, term);
     this.#log.completed(durableWrite);
     leader.matched = this.#log.tail;
-    if (heard !== null) this.#heard.hear(leader, { ...heard, term, round, leaseMillis }, now - heard.silentMillis);
+    if (heard !== null)
+      this.#currentLeader.messageReceived(leader, { ...heard, term, round, leaseMillis }, now - heard.silentMillis);
     this.#commit = { index: progress.commit, term };
     this.#acknowledged = progress.acknowledged;
     this.#fsyncMicros = progress.fsyncMicros;
@@ -284,7 +287,7 @@ export class ScribeCore {
         this.#sends.push(...this.#reads.answer(event.token, event.batches, this.#commit));
         break;
       case 'tick':
-        if (this.#heard.tick(now)) this.#announceLeaderGone();
+        if (this.#currentLeader.tick(now)) this.#announceLeaderGone();
         break;
     }
     this.#answerVotes();
@@ -305,7 +308,7 @@ export class ScribeCore {
     assert(term >= termBefore, "a scribe's term never decreases");
     assert(this.#commit.index >= commitBefore, "a scribe's commit index never decreases");
     assert(this.#commit.index >= this.#log.terms.base.index, 'a scribe drops only committed entries');
-    const { leader } = this.#heard;
+    const { leader } = this.#currentLeader;
     if (leader === null) return;
     assert(leader.term === term, 'a scribe follows only the leader of its current term');
     assert(leader.matched.index <= this.#log.tail.index, "entries that match the leader's log are in the log");
@@ -330,7 +333,7 @@ export class ScribeCore {
       case 'configurationNotice':
         // A committed configuration is final, so accept it from any term.
         if (this.#workerOf(from) !== undefined && (message.committed || message.term >= this.#hardState.current.term))
-          this.#membership.hear(message);
+          this.#membership.noticeReceived(message);
         break;
       case 'read': {
         const { send, read } = this.#reads.request(from, message, this.#commit);
@@ -340,7 +343,7 @@ export class ScribeCore {
       case 'readReply': {
         const repairs = this.#repair.receive(from, message, this.#now);
         const batches = this.#fetch.receive(from, message, this.#now);
-        const { leader } = this.#heard;
+        const { leader } = this.#currentLeader;
         if (batches !== null && leader !== null) this.#accept(leader, batches.prev, batches.batches);
         this.#repairs = [...this.#repairs, ...repairs];
         break;
@@ -356,15 +359,15 @@ export class ScribeCore {
     this.#reads.forget(from); // forget read requests that came over the old link
     this.#fetch.linkUp(from);
     this.#repair.linkUp(from);
-    this.#heard.linkUp(from);
-    this.#sends.push(...this.#heard.welcome(from, peer, this.#now));
+    this.#currentLeader.linkUp(from);
+    this.#sends.push(...this.#currentLeader.welcome(from, peer, this.#now));
   }
 
   #linkDown(from: PeerKey): void {
     this.#peers.delete(from);
     this.#reads.forget(from);
     this.#waitingVotes = this.#waitingVotes.filter((waiting) => waiting.from !== from);
-    if (this.#heard.linkDown(from, this.#now)) this.#announceLeaderGone();
+    if (this.#currentLeader.linkDown(from, this.#now)) this.#announceLeaderGone();
   }
 
   /** Tells all workers that the leader's link has closed, so that they need not wait for a timeout (R9). */
@@ -385,8 +388,8 @@ export class ScribeCore {
       logStart: this.#log.terms.base,
       commit: this.#commit,
       configuration: this.#membership.shown,
-      leader: this.#heard.shown(this.#now),
-      leaderLive: this.#heard.forbids(null, this.#now),
+      leader: this.#currentLeader.shown(this.#now),
+      leaderLive: this.#currentLeader.forbids(null, this.#now),
       storage: this.#storageState(),
     };
   }
@@ -407,7 +410,7 @@ export class ScribeCore {
     for (let next = this.#waitingVotes[0]; next !== undefined; next = this.#waitingVotes[0]) {
       const { from, request } = next;
       const askedIn = request.kind === 'vote' ? null : request.askedIn;
-      const leaderLive = this.#heard.forbids(askedIn, this.#now);
+      const leaderLive = this.#currentLeader.forbids(askedIn, this.#now);
       if (!this.#log.drained && !leaderLive) return;
       this.#waitingVotes.shift();
       const { reason, hardState } = decideVote(
@@ -426,7 +429,7 @@ export class ScribeCore {
   }
 
   #onAppend(from: PeerKey, message: Append): void {
-    const leader = this.#heardLeader(from, message);
+    const leader = this.#acceptLeaderOf(from, message);
     if (leader === null) return;
     const fresh = this.#accept(leader, message.prev, message.batches);
     if (fresh === 'conflict') {
@@ -444,12 +447,12 @@ export class ScribeCore {
    * scribe already has. It must not report a mismatch between the logs, or the leader would resend the entries.
    */
   #onUnstored(from: PeerKey, message: Append): void {
-    const leader = this.#heardLeader(from, message);
+    const leader = this.#acceptLeaderOf(from, message);
     if (leader !== null) this.#reply(leader);
   }
 
   /** Checks the sender of an append. Returns the leader, or null if the append must not be stored. */
-  #heardLeader(from: PeerKey, message: Append): Leader | null {
+  #acceptLeaderOf(from: PeerKey, message: Append): Leader | null {
     const identity = this.#workerOf(from);
     if (identity?.incarnation !== message.incarnation || this.#rejectsFarTerm(message.term, identity)) return null;
     if (!this.#membership.mayStore) {
@@ -464,7 +467,7 @@ export class ScribeCore {
     }
     const leader = this.#recognise(from, identity, message.term);
     if (leader === null) return null;
-    this.#heard.hear(leader, message, this.#now);
+    this.#currentLeader.messageReceived(leader, message, this.#now);
     return leader;
   }
 
@@ -472,11 +475,11 @@ export class ScribeCore {
   #recognise(from: PeerKey, identity: WorkerIdentity, term: Term): Leader | null {
     assert(term >= this.#hardState.current.term, 'the leader of an older term is never accepted');
     if (term > this.#hardState.current.term) this.#adopt({ term, votedFor: null });
-    const { leader } = this.#heard;
+    const { leader } = this.#currentLeader;
     if (leader?.term === term) return leader.key === from ? leader : null;
     this.#acknowledged = 0;
-    const fresh = this.#heard.record(from, identity, term, this.#now);
-    this.#sends.push(...this.#heard.announce(this.#peers));
+    const fresh = this.#currentLeader.record(from, identity, term, this.#now);
+    this.#sends.push(...this.#currentLeader.announce(this.#peers));
     return fresh;
   }
 
@@ -543,7 +546,7 @@ export class ScribeCore {
     this.#log.startAfter(snapshot);
     // If the log was dropped although it matched the leader's beyond the snapshot, then the leader or the snapshot is
     // faulty. The matched entries are gone, so they must not be acknowledged.
-    const { leader } = this.#heard;
+    const { leader } = this.#currentLeader;
     if (leader !== null && leader.matched.index > this.#log.tail.index) leader.matched = ORIGIN;
     this.#repair.forgetDropped();
     this.#fetch.stop();
@@ -551,9 +554,9 @@ export class ScribeCore {
 
   /** Handles the leader's request to copy the log up to `message.upTo` from another scribe. */
   #onFetch(from: PeerKey, message: Fetch): void {
-    const { leader } = this.#heard;
+    const { leader } = this.#currentLeader;
     if (leader?.key !== from || leader.term !== message.term || message.term !== this.#hardState.current.term) return;
-    leader.heardAt = this.#now;
+    leader.lastMessageAt = this.#now;
     leader.commit = Math.max(leader.commit, message.upTo.index);
     const { terms } = this.#log;
     if (this.#log.contradictsStart(message.upTo, [])) this.#reportCommitConflict(leader);
@@ -594,7 +597,7 @@ export class ScribeCore {
 
   /** Sends one acknowledgement for all appends that have become durable since the last one (R14). */
   #acknowledge(): void {
-    const { leader } = this.#heard;
+    const { leader } = this.#currentLeader;
     if (leader === null || leader.term !== this.#hardState.current.term || !leader.linked) return;
     if (this.#agreed(leader).index > this.#acknowledged) this.#reply(leader);
   }
@@ -602,14 +605,14 @@ export class ScribeCore {
   #appendReply(incarnation: string, durable: EntryId, conflict: EntryId | null, round: number): Message {
     const fsyncMicros = this.#fsyncMicros;
     const term = this.#hardState.current.term;
-    const leaseMillis = this.#heard.leader?.leaseMillis ?? 0;
+    const leaseMillis = this.#currentLeader.leader?.leaseMillis ?? 0;
     return { kind: 'appendReply', term, incarnation, durable, conflict, round, leaseMillis, fsyncMicros };
   }
 
   /** Changes the term or the vote. If the term rises, the scribe forgets its leader and stops any running fetch. */
   #adopt(hardState: HardState): void {
     if (hardState.term > this.#hardState.current.term) {
-      this.#heard.forget();
+      this.#currentLeader.forget();
       this.#fetch.stop();
     }
     this.#hardState.save(hardState);
@@ -629,7 +632,7 @@ export class ScribeCore {
     if (!this.#jumpsTooFar(term)) return false;
     this.#disbelieved = worker;
     const { term: own } = this.#hardState.current;
-    if (!this.#heard.forbids(null, this.#now)) this.#adopt({ term: own + MAX_TERM_JUMP, votedFor: null });
+    if (!this.#currentLeader.forbids(null, this.#now)) this.#adopt({ term: own + MAX_TERM_JUMP, votedFor: null });
     return true;
   }
 

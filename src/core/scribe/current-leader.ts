@@ -15,7 +15,7 @@ export interface Leader {
   readonly identity: WorkerIdentity;
   readonly term: Term;
   /** When the leader's last message arrived. */
-  heardAt: number;
+  lastMessageAt: number;
   /** False while the leader's link is closed. A leader without a link does not count as live. */
   linked: boolean;
   /** The scribe's log is known to equal the leader's log up to this entry. The entry is never beyond the log's end. */
@@ -29,12 +29,12 @@ export interface Leader {
   round: number;
   /** The lease that the scribe last granted this leader, in milliseconds (R22). */
   leaseMillis: number;
-  /** How long after `heardAt` the leader still counts as live. */
+  /** How long after `lastMessageAt` the leader still counts as live. */
   leaderTimeoutMillis: number;
 }
 
 /** The fields of an append that describe the leader, as opposed to the fields about log entries. */
-type Heard = Pick<Append, 'term' | 'commit' | 'round' | 'leaseMillis' | 'leaderTimeoutMillis'>;
+type LeaderMessage = Pick<Append, 'term' | 'commit' | 'round' | 'leaseMillis' | 'leaderTimeoutMillis'>;
 
 type Peers = ReadonlyMap<PeerKey, Peer>;
 
@@ -121,8 +121,8 @@ export class CurrentLeader {
   /** Describes the leader for the reply to an election probe. Returns null if no leader is known. */
   shown(now: number): ProbeReply['leader'] {
     if (this.#leader === null) return null;
-    const { identity, term, heardAt } = this.#leader;
-    return { identity, term, silentMillis: Math.max(0, now - heardAt) };
+    const { identity, term, lastMessageAt } = this.#leader;
+    return { identity, term, silentMillis: Math.max(0, now - lastMessageAt) };
   }
 
   /** Notes the first message of a new leader. */
@@ -133,7 +133,7 @@ export class CurrentLeader {
       key,
       identity,
       term,
-      heardAt: now,
+      lastMessageAt: now,
       linked: true,
       matched: ORIGIN,
       commit: 0,
@@ -145,9 +145,13 @@ export class CurrentLeader {
   }
 
   /** Notes an append of the current leader, which keeps the leader live and renews its lease. */
-  hear(leader: Leader, { commit, round, leaseMillis, leaderTimeoutMillis, term }: Heard, now: number): void {
+  messageReceived(
+    leader: Leader,
+    { commit, round, leaseMillis, leaderTimeoutMillis, term }: LeaderMessage,
+    now: number,
+  ): void {
     assert(leader === this.#leader && term === leader.term, 'only the current leader renews its timeout and lease');
-    leader.heardAt = now;
+    leader.lastMessageAt = now;
     // The leader chooses its own heartbeat interval, so the scribe's configured timeout might expire between two
     // heartbeats. Use the timeout that the leader announces if that is longer (R8).
     leader.leaderTimeoutMillis = Math.max(
@@ -206,7 +210,7 @@ export class CurrentLeader {
   }
 
   #isLive(now: number): boolean {
-    return this.#leader?.linked === true && now - this.#leader.heardAt < this.#leader.leaderTimeoutMillis;
+    return this.#leader?.linked === true && now - this.#leader.lastMessageAt < this.#leader.leaderTimeoutMillis;
   }
 }
 

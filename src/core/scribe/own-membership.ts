@@ -18,7 +18,7 @@ export class OwnMembership {
   readonly #storageUuid: StorageUuid;
   readonly #log: ScribeLog;
   /** The newest configuration that a worker has sent. It is kept only in memory, and never gives this scribe a vote. */
-  #told: ConfigurationNotice | null = null;
+  #notice: ConfigurationNotice | null = null;
 
   constructor(storageUuid: StorageUuid, log: ScribeLog) {
     this.#storageUuid = storageUuid;
@@ -32,13 +32,13 @@ export class OwnMembership {
 
   /** The newest configuration from the log or from a worker's notice, committed or not. */
   get newest(): LoggedConfiguration {
-    const told = this.#told?.configuration;
-    return told !== undefined && compareIds(told.id, this.logged.id) > 0 ? told : this.logged;
+    const noticed = this.#notice?.configuration;
+    return noticed !== undefined && compareIds(noticed.id, this.logged.id) > 0 ? noticed : this.logged;
   }
 
   /** The newest configuration in the log, or a newer one that a worker has reported as committed. */
   get settled(): LoggedConfiguration {
-    return this.#told?.committed === true ? this.newest : this.logged;
+    return this.#notice?.committed === true ? this.newest : this.logged;
   }
 
   /** The configuration to report to other servers. Empty if the log's newest configuration is unreadable (R28, R29). */
@@ -57,7 +57,7 @@ export class OwnMembership {
    */
   get mayStore(): boolean {
     if (this.isMember || isNonVoter(this.newest.configuration, this.#storageUuid)) return true;
-    return this.#log.isConfigurationLost && this.#told !== null && this.#isIn(this.#told.configuration);
+    return this.#log.isConfigurationLost && this.#notice !== null && this.#isIn(this.#notice.configuration);
   }
 
   /** True if a leader must resend the cluster configuration, because this scribe's disk cannot read its own copy. */
@@ -79,13 +79,13 @@ export class OwnMembership {
   }
 
   /** Remembers a worker's notice, unless a newer notice is already known. */
-  hear(notice: ConfigurationNotice): void {
+  noticeReceived(notice: ConfigurationNotice): void {
     const { term, configuration } = notice;
-    const told = this.#told;
+    const previous = this.#notice;
     const isOlder =
-      told !== null &&
-      (term < told.term || (term === told.term && compareIds(configuration.id, told.configuration.id) < 0));
-    if (!isOlder) this.#told = notice;
+      previous !== null &&
+      (term < previous.term || (term === previous.term && compareIds(configuration.id, previous.configuration.id) < 0));
+    if (!isOlder) this.#notice = notice;
   }
 
   #isIn({ configuration }: LoggedConfiguration): boolean {

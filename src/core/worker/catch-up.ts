@@ -54,7 +54,7 @@ interface Piece {
   /** Number of the latest request. Answers to earlier requests are ignored. */
   number: number;
   /** When the request was sent or the scribe last sent anything, whichever is later. */
-  heardAt: number;
+  lastMessageAt: number;
   /** How many guesses of the term of `prev` the donor has rejected. */
   tries: number;
   /** The batches that have arrived, and the donor's commit hint. Null while the request is unanswered. */
@@ -131,7 +131,10 @@ export class CatchUp {
 
   get wakeAt(): number {
     const timeout = this.#timeout;
-    return this.#underWay().reduce((at, { heardAt }) => Math.min(at, heardAt + timeout), Number.POSITIVE_INFINITY);
+    return this.#underWay().reduce(
+      (at, { lastMessageAt }) => Math.min(at, lastMessageAt + timeout),
+      Number.POSITIVE_INFINITY,
+    );
   }
 
   /** Scribes that have the next entry this log needs but cannot read it from disk (R29). */
@@ -153,7 +156,7 @@ export class CatchUp {
   receive(from: PeerKey, reply: ReadReply): CatchUpResult {
     const piece = this.#underWay(from).find(({ number }) => number === reply.request);
     if (piece === undefined) return 'going';
-    for (const other of this.#underWay(from)) other.heardAt = this.#state.now; // the scribe is alive: restart timeouts
+    for (const other of this.#underWay(from)) other.lastMessageAt = this.#state.now; // the scribe is alive: restart timeouts
     if (reply.outcome === 'conflict') this.#onConflict(piece, reply.hint);
     else if (reply.outcome === 'unknown') this.#cannotRead(piece);
     else if (reply.outcome === 'entries' && isSound(piece, reply.batches)) this.#keep(piece, reply);
@@ -166,12 +169,12 @@ export class CatchUp {
 
   /** Part of a large reply has arrived, so the donor is alive and its timeouts restart. */
   moving(from: PeerKey): void {
-    for (const piece of this.#underWay(from)) piece.heardAt = this.#state.now;
+    for (const piece of this.#underWay(from)) piece.lastMessageAt = this.#state.now;
   }
 
   tick(): CatchUpResult {
     const silentSince = this.#state.now - this.#timeout;
-    const silent = this.#underWay().filter(({ heardAt }) => heardAt <= silentSince);
+    const silent = this.#underWay().filter(({ lastMessageAt }) => lastMessageAt <= silentSince);
     for (const { donor } of silent) this.#giveUp(donor);
     // Ask for smaller reads after a timeout: the link may be too slow for large ones.
     const less = Math.max(MIN_READ_BYTES, Math.floor(this.#readBytes / 2));
@@ -301,7 +304,7 @@ export class CatchUp {
     const { asOf } = this.#donors.get(donor) as DonorState;
     const share = Math.min(1, (before - prev.index) / Math.max(1, this.#entriesPerRead));
     const maxBytes = Math.ceil(share * this.#readBytes);
-    const piece: Piece = { donor, asOf, maxBytes, prev, number: 0, heardAt: 0, tries: 0, answer: null };
+    const piece: Piece = { donor, asOf, maxBytes, prev, number: 0, lastMessageAt: 0, tries: 0, answer: null };
     const at = this.#pieces.findIndex((other) => other.prev.index > prev.index);
     this.#pieces.splice(at < 0 ? this.#pieces.length : at, 0, piece);
     this.#send(piece);
@@ -330,7 +333,7 @@ export class CatchUp {
     assert(piece.answer === null, 'only an unanswered piece is requested');
     assert(this.#donors.has(piece.donor), 'a donor that has failed is not asked again');
     piece.number = this.#state.nextRequest();
-    piece.heardAt = this.#state.now;
+    piece.lastMessageAt = this.#state.now;
     const { donor, number: request, prev, asOf, maxBytes } = piece;
     this.#state.send(donor, { kind: 'read', request, prev, asOf, maxBytes, takesStubs: true });
   }

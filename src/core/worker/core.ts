@@ -82,7 +82,7 @@ export class WorkerCore {
   #leaderTimeoutMillis = 0;
   /** The time at which this worker, as a learner, starts an election. Each message from the leader postpones it. */
   #electionAt: number;
-  #heard: LeaderContact = { at: Number.NEGATIVE_INFINITY, leaderTimeoutMillis: 0, commit: 0 };
+  #leaderContact: LeaderContact = { at: Number.NEGATIVE_INFINITY, leaderTimeoutMillis: 0, commit: 0 };
 
   constructor(start: WorkerStart) {
     this.#state = new WorkerState(start);
@@ -128,7 +128,7 @@ export class WorkerCore {
     return this.#state.missingEntry;
   }
   get heard(): LeaderContact {
-    return this.#heard;
+    return this.#leaderContact;
   }
   get configuration(): LoggedConfiguration {
     return this.#state.configuration;
@@ -179,7 +179,7 @@ export class WorkerCore {
     if (this.#leadership !== null) return this.#leadership.wakeAt;
     if (this.#resumption !== null) return this.#resumption.wakeAt;
     if (this.#election !== null) return this.#election.wakeAt;
-    return Math.min(this.#electionAt, this.#electionTiming.standAt, this.#following.wakeAt);
+    return Math.min(this.#electionAt, this.#electionTiming.turnAt, this.#following.wakeAt);
   }
 
   /** Handles one event, and returns what the driver must do. `now` is a time on a monotonic clock. */
@@ -344,8 +344,12 @@ export class WorkerCore {
     if (this.#holdsTerm && term <= this.#state.term) return;
     if (this.#leadership !== null) this.#stepDown();
     if (!take()) return;
-    this.#heard = { at: this.#state.now, leaderTimeoutMillis, commit: Math.max(commit, this.#heard.commit) };
-    this.#electionTiming.leaderHeard(term, true);
+    this.#leaderContact = {
+      at: this.#state.now,
+      leaderTimeoutMillis,
+      commit: Math.max(commit, this.#leaderContact.commit),
+    };
+    this.#electionTiming.leaderSeen(term, true);
     // A leader is alive, so end this worker's election, unless that leader itself asked this worker to take over.
     if (this.#election?.askedIn !== term) this.#endElection();
     this.#leaderTimeoutMillis = Math.min(leaderTimeoutMillis, MAX_LEADER_TIMEOUT_MILLIS);
@@ -403,7 +407,7 @@ export class WorkerCore {
   #onGone(from: PeerKey, gone: LeaderGone): void {
     if (this.#leadership !== null || this.#jumpsTooFar(gone.answer.term)) return;
     if (this.#election !== null) this.#onElectionResult(this.#election.receive(from, gone));
-    else this.#electionTiming.told(from, gone);
+    else this.#electionTiming.leaderReportedGone(from, gone);
     this.#startElectionInTurn();
   }
 
@@ -414,7 +418,7 @@ export class WorkerCore {
     if (this.#leadership !== null) this.#stepDown();
     if (leader.term > (this.#state.leader?.term ?? 0)) this.#electionAt = this.#timeoutFromNow();
     this.#state.hearLeader(leader);
-    this.#electionTiming.leaderHeard(leader.term, false);
+    this.#electionTiming.leaderSeen(leader.term, false);
   }
 
   /** Prepares an election, unless this worker still has its own link to the leader. */
@@ -432,7 +436,7 @@ export class WorkerCore {
    */
   #startElectionInTurn(): void {
     if (this.#holdsTerm || this.#election !== null) return;
-    if (this.#electionTiming.standAt <= this.#state.now) this.#startElection(null);
+    if (this.#electionTiming.turnAt <= this.#state.now) this.#startElection(null);
   }
 
   #linkDown(from: PeerKey): void {
@@ -456,7 +460,7 @@ export class WorkerCore {
     if (this.#resumption !== null) return;
     this.#following.tick();
     if (this.#election !== null) this.#onElectionResult(this.#election.tick());
-    else if (now >= Math.min(this.#electionAt, this.#electionTiming.standAt)) this.#startElection(null);
+    else if (now >= Math.min(this.#electionAt, this.#electionTiming.turnAt)) this.#startElection(null);
   }
 
   /** Acts on the result of the election, once it has one. */
@@ -472,7 +476,7 @@ export class WorkerCore {
       // keep this worker from following the real one (P26).
       if ((this.#state.leader?.term ?? 0) > result.term) {
         this.#following.forgetLeader();
-        this.#electionTiming.leaderHeard(Number.POSITIVE_INFINITY, true);
+        this.#electionTiming.leaderSeen(Number.POSITIVE_INFINITY, true);
       }
       this.#electionAt = this.#timeoutFromNow();
     } else this.#electionAt = now + options.heartbeatMillis + random() * options.electionTimeoutMinMillis;
@@ -487,7 +491,7 @@ export class WorkerCore {
     this.#state.halted = null;
     this.#state.leader = null; // this worker has a quorum, so any report of a leader in a later term was false (P26)
     this.#state.hearLeader({ identity: this.#state.identity, term });
-    this.#electionTiming.leaderHeard(term, true);
+    this.#electionTiming.leaderSeen(term, true);
     this.#enter('leader');
     this.#leadership = new Leadership(this.#state, caughtUp, this.#resumption);
     this.#resumption = null;

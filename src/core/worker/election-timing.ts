@@ -36,8 +36,8 @@ export const NO_REPLIES: ProbeResults = { answers: new Map(), since: 0 };
 export class ElectionTiming {
   readonly #state: WorkerState;
   /** The scribes' recent reports that the leader is gone, and when the first of them arrived. */
-  #told = new Map<PeerKey, LeaderGone>();
-  #toldAt = 0;
+  #reports = new Map<PeerKey, LeaderGone>();
+  #reportedAt = 0;
   /** When those reports reached a vote quorum. Null if they have not. */
   #quorumAt: number | null = null;
   /**
@@ -47,7 +47,7 @@ export class ElectionTiming {
    */
   #missed: { readonly at: number; readonly term: Term; readonly waitShare: number } | null = null;
   /** True if this worker has used its turn to start an election. Later attempts wait for the election timeout. */
-  #stood = false;
+  #hasUsedTurn = false;
 
   constructor(state: WorkerState) {
     this.#state = state;
@@ -58,28 +58,28 @@ export class ElectionTiming {
   }
 
   /** The time at which this worker should start an election. Infinite if it has a leader, or has used its turn. */
-  get standAt(): number {
+  get turnAt(): number {
     const missed = this.#missed;
-    if (missed === null || this.#stood) return Number.POSITIVE_INFINITY;
+    if (missed === null || this.#hasUsedTurn) return Number.POSITIVE_INFINITY;
     const unit = this.#state.options.electionTimeoutMinMillis;
     if (this.#quorumAt === null) return missed.at + unit * (missed.waitShare + lagShare(this.#lag));
     return this.#quorumAt + unit * (TURN * this.#turn + lagShare(this.#lag));
   }
 
   /** Records a scribe's report that its link to the leader has closed. */
-  told(from: PeerKey, gone: LeaderGone): void {
+  leaderReportedGone(from: PeerKey, gone: LeaderGone): void {
     const { leader, now } = this.#state;
     if (gone.answer.term < (leader?.term ?? 0)) return; // ignore reports about an older leader
     if (!this.#isFresh) {
-      this.#told = new Map();
-      this.#toldAt = now;
+      this.#reports = new Map();
+      this.#reportedAt = now;
       this.#quorumAt = null;
     }
-    this.#told.set(from, gone);
-    if (this.#quorumAt !== null || !this.#isQuorumTold()) return;
+    this.#reports.set(from, gone);
+    if (this.#quorumAt !== null || !this.#hasQuorumReported()) return;
     this.#quorumAt = now;
-    this.#stood = false; // grant a new turn, because enough scribes now say that the leader is lost
-    this.#miss(Math.max(...[...this.#told.values()].map(({ answer }) => answer.term)));
+    this.#hasUsedTurn = false; // grant a new turn, because enough scribes now say that the leader is lost
+    this.#miss(Math.max(...[...this.#reports.values()].map(({ answer }) => answer.term)));
   }
 
   /** Records that the leader seems to be lost: this worker's link to it has closed, or a server knows of no leader. */
@@ -97,12 +97,12 @@ export class ElectionTiming {
    * Records that a leader of `term` is alive. `fromItself` is true if the news comes from that leader. News from
    * another server may be outdated, so it counts only if `term` is higher than the lost leader's term.
    */
-  leaderHeard(term: Term, fromItself: boolean): void {
+  leaderSeen(term: Term, fromItself: boolean): void {
     if (this.#missed !== null && (fromItself ? term < this.#missed.term : term <= this.#missed.term)) return;
-    this.#told = new Map();
+    this.#reports = new Map();
     this.#quorumAt = null;
     this.#missed = null;
-    this.#stood = false;
+    this.#hasUsedTurn = false;
   }
 
   /**
@@ -112,41 +112,41 @@ export class ElectionTiming {
   take(): ProbeResults {
     const { now, options } = this.#state;
     const results =
-      this.#told.size > 0 && now - this.#toldAt <= options.heartbeatMillis
-        ? { answers: new Map([...this.#told].map(([key, { answer }]) => [key, answer])), since: this.#toldAt }
+      this.#reports.size > 0 && now - this.#reportedAt <= options.heartbeatMillis
+        ? { answers: new Map([...this.#reports].map(([key, { answer }]) => [key, answer])), since: this.#reportedAt }
         : NO_REPLIES;
-    this.#told = new Map();
+    this.#reports = new Map();
     this.#quorumAt = null;
-    this.#stood = true;
+    this.#hasUsedTurn = true;
     return results;
   }
 
   /** True for one election timeout after the first report. Once it is false, the next report discards the old ones. */
   get #isFresh(): boolean {
     const { now, options } = this.#state;
-    return this.#told.size > 0 && now - this.#toldAt < options.electionTimeoutMinMillis;
+    return this.#reports.size > 0 && now - this.#reportedAt < options.electionTimeoutMinMillis;
   }
 
-  #isQuorumTold(): boolean {
+  #hasQuorumReported(): boolean {
     const { configuration } = this.#state.configuration;
     return isVoteQuorum(configuration, (uuid) => {
-      const answer = this.#told.get(scribeKey(uuid))?.answer;
+      const answer = this.#reports.get(scribeKey(uuid))?.answer;
       return answer !== undefined && couldVote(answer, false);
     });
   }
 
   /** This worker's place in the order of candidates, one place later if it is still connected to the leader. */
   get #turn(): number {
-    assert(this.#told.size > 0, 'a turn comes from the report of a scribe');
+    assert(this.#reports.size > 0, 'a turn comes from the report of a scribe');
     const { leader } = this.#state;
     const linked = leader !== null && this.#state.linked(workerKey(leader.identity.incarnation));
-    return Math.max(...[...this.#told.values()].map(({ turn }) => turn)) + (linked ? 1 : 0);
+    return Math.max(...[...this.#reports.values()].map(({ turn }) => turn)) + (linked ? 1 : 0);
   }
 
   /** How many entries this worker's log is behind the logs of the reporting scribes. Infinite if its log is empty. */
   get #lag(): Index {
     const { tail } = this.#state.log;
-    const tails = [...this.#told.values()].map(({ answer }) => answer.tail);
+    const tails = [...this.#reports.values()].map(({ answer }) => answer.tail);
     const ahead = tails.filter((other) => compareIds(other, tail) > 0).map(({ index }) => index);
     return tail.index === 0 ? Number.POSITIVE_INFINITY : Math.max(0, ...ahead.map((index) => index - tail.index));
   }

@@ -381,7 +381,7 @@ export class Followers {
   }
 
   /** Records a follower's answer. Returns its progress, or null if the answer must be ignored. */
-  heard(key: PeerKey, reply: AppendReply): Progress | null {
+  replyReceived(key: PeerKey, reply: AppendReply): Progress | null {
     assert(reply.term === this.#state.term, 'only answers of the current term count');
     const progress = this.#progress.get(key);
     // Ignore a reply that names a ReadIndex round that has not begun. When that round began, the reply would count as a

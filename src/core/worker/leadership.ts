@@ -172,7 +172,7 @@ export class Leadership {
 
   /** Handles the reply to an append. The caller has checked that it is for this term and this incarnation. */
   receive(from: PeerKey, reply: AppendReply): void {
-    const progress = this.#followers.heard(from, reply);
+    const progress = this.#followers.replyReceived(from, reply);
     if (progress === null) return;
     if (progress.match > this.#state.commit) this.#commitDurable();
     this.#confirmReads();
@@ -212,9 +212,9 @@ export class Leadership {
    */
   tick(): boolean {
     const { now, options, configuration } = this.#state;
-    const heard = (uuid: StorageUuid): boolean =>
+    const hasAnswered = (uuid: StorageUuid): boolean =>
       now - this.#followers.answeredAt(uuid) < options.electionTimeoutMaxMillis;
-    if (!isCommitQuorum(configuration.configuration, heard)) return false;
+    if (!isCommitQuorum(configuration.configuration, hasAnswered)) return false;
     if (now >= this.#followers.heartbeatAt) this.#renewLease();
     this.#followers.heartbeat();
     this.#members.tick();

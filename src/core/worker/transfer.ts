@@ -17,7 +17,7 @@ interface PendingTransfer {
   readonly to: PeerKey;
   readonly deadline: number;
   /** True once the other worker was told to start its election. */
-  told: boolean;
+  isRequestSent: boolean;
 }
 
 export class Transfer {
@@ -61,7 +61,12 @@ export class Transfer {
       return;
     }
     const { now, options } = this.#state;
-    this.#pendingTransfer = { request, to: key, deadline: now + options.electionTimeoutMinMillis, told: false };
+    this.#pendingTransfer = {
+      request,
+      to: key,
+      deadline: now + options.electionTimeoutMinMillis,
+      isRequestSent: false,
+    };
     // The learner may be reading the log from the scribes, which give it only committed entries. The next leader needs
     // the whole log, so send it the log directly from now on.
     this.#followers.feed(key);
@@ -82,14 +87,14 @@ export class Transfer {
     const { log, term, identity, commit } = this.#state;
     if (
       pendingTransfer === null ||
-      pendingTransfer.told ||
+      pendingTransfer.isRequestSent ||
       this.#followers.acknowledgedBy(pendingTransfer.to).index < log.tail.index
     )
       return;
     // Wait until all bulk batches are committed. The other worker has only their stubs, and could not replicate them.
     if (log.between(commit, log.tail.index).some(({ stub }) => stub !== undefined)) return;
     assert(this.#followers.learners.has(pendingTransfer.to), 'leadership is handed only to a connected learner');
-    pendingTransfer.told = true;
+    pendingTransfer.isRequestSent = true;
     this.#wasOffered = true;
     this.#state.send(pendingTransfer.to, { kind: 'takeOver', term, incarnation: identity.incarnation, tail: log.tail });
   }

@@ -36,7 +36,7 @@ export class ScribeReadiness {
   ): string | null {
     if (state !== 'ok') return `this scribe is ${state}`;
     if (noSpace) return "this scribe's disk is full";
-    if (following === null || now - following.heardAt > SILENCES * following.leaderTimeoutMillis)
+    if (following === null || now - following.lastMessageAt > SILENCES * following.leaderTimeoutMillis)
       return 'this scribe hears from no leader';
     const { agreed, commit } = following;
     const isBehind = agreed < (this.#commitSamples[0] ?? commit);

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { ScribeReadiness } from '../../../src/node/scribe/readiness.ts';
 
 const SOUND = { state: 'ok', noSpace: false } as const;
-const led = (agreed: number, commit: number) => ({ agreed, commit, heardAt: 1000, leaderTimeoutMillis: 300 });
+const led = (agreed: number, commit: number) => ({ agreed, commit, lastMessageAt: 1000, leaderTimeoutMillis: 300 });
 
 test('a scribe is ready only if it has recently received a message from a leader', () => {
   const readiness = new ScribeReadiness();

@@ -173,12 +173,12 @@ const SPACE_MUTANTS: readonly Mutant[] = [
       {
         file: 'core/scribe/core.js',
         find: `    #onUnstored(from, message) {
-        const leader = this.#heardLeader(from, message);
+        const leader = this.#acceptLeaderOf(from, message);
         if (leader !== null)
             this.#reply(leader);
     }`,
         replace: `    #onUnstored(from, message) {
-        const leader = this.#heardLeader(from, message);
+        const leader = this.#acceptLeaderOf(from, message);
         if (leader === null) return;
         const last = message.batches.at(-1);
         const through = last === undefined ? message.prev : { index: lastIndex(last), term: last.term };

@@ -127,9 +127,9 @@ export const MUTANTS: readonly Mutant[] = [
       { file: 'core/scribe/core.js', find: '!this.#log.drained && !leaderLive', replace: 'false' },
       {
         file: 'core/scribe/core.js',
-        find: 'this.#heard.forget();\n            this.#fetch.stop();',
+        find: 'this.#currentLeader.forget();\n            this.#fetch.stop();',
         replace:
-          'this.late ??= this.#heard.leader;\n            this.#heard.forget();\n            this.#fetch.stop();',
+          'this.late ??= this.#currentLeader.leader;\n            this.#currentLeader.forget();\n            this.#fetch.stop();',
       },
       {
         file: 'core/scribe/core.js',
@@ -253,7 +253,7 @@ export const MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: 'core/worker/leadership.js',
-        find: 'if (!isCommitQuorum(configuration.configuration, heard))\n            return false;',
+        find: 'if (!isCommitQuorum(configuration.configuration, hasAnswered))\n            return false;',
         replace: '',
       },
     ],
