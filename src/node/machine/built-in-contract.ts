@@ -11,7 +11,7 @@ import type { DataBlobRange } from '../../core/types.ts';
 import type { EntryContext, StateMachine } from './contract.ts';
 
 /** A `DataBlobRange` with the field names that stored bundles read. */
-export interface OutOfLinePlace {
+interface OutOfLinePlace {
   /** The id of the data blob. */
   readonly pack: number;
   readonly offset: number;
