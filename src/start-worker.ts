@@ -75,8 +75,8 @@ export async function launchWorker(options: LaunchOptions, overrides?: WorkerOve
   checkOptions(options);
   const logs = { load: async () => (await import('./apps/logs/server/server.ts')).logsServiceWith(options.flushing) };
   const services = { logs, ...BUILT_IN_SERVICES, archive: await archiveService(options.archive) };
-  // This import is dynamic for the sake of programs that use only the client. They load this file too, because they
-  // import the package. If such a program has been bundled, the worker's thread pool would fail to load in it.
+  // This import is dynamic because a program that uses only the client also loads this file, by importing the package.
+  // If such a program is bundled, a static import would break it: the worker's thread pool fails to load in a bundle.
   const { WorkerNode } = await import('./node/worker/node.ts');
   return await WorkerNode.launch(services, options, overrides);
 }

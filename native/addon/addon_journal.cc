@@ -1,7 +1,8 @@
 // Implements NativeJournal (addon_journal.h). Unless a comment says otherwise, this code runs on the JavaScript thread.
 //
-// The journal's events, such as a completed write, can arise on any thread. The listener methods in the header store
-// each event and call WakeUp(). That queues a call of Deliver() on the JavaScript thread, which reports the events.
+// The journal's events, such as a completed write, can arise on any thread. The JournalListener methods in
+// addon_journal.h store each event and call WakeUp(). WakeUp() queues a call of Deliver() on the JavaScript thread, and
+// Deliver() passes the stored events to the JavaScript listeners.
 #include "addon/addon_journal.h"
 
 #include <utility>
@@ -172,11 +173,11 @@ void NativeJournal::Drive() {
 }
 
 Napi::Value NativeJournal::Flush(const Napi::CallbackInfo& info) {
-  // Only with io_uring does this thread submit the writes, and `watch_` watch for their completion. In the other write
-  // modes, and while the journal is not open, `watch_` is null and there is nothing to flush.
+  // With io_uring, this thread submits the writes, and `watch_` notices their completion. In the other write modes, a
+  // thread of the journal writes, so there is nothing to flush. `watch_` is null then, and while the journal is closed.
   if (watch_ == nullptr) return info.Env().Undefined();
-  // Drive() may find that a write has completed. But flush() must not call a JavaScript listener, so Soon() leaves the
-  // report to the next turn of the event loop.
+  // Drive() may find that a write has completed. flush() must not call a JavaScript listener, so it does not call
+  // Deliver() itself. Soon() makes `watch_` call Deliver() in the next turn of the event loop.
   Drive();
   if (durable_write_sequence_ > delivered_write_sequence_) watch_->Soon();
   return info.Env().Undefined();
@@ -363,14 +364,15 @@ std::optional<FastPath::Progress> NativeJournal::Revoke() {
 
 // Converts the fast path's progress into the result of renewFastPath() or revokeFastPath().
 Napi::Value NativeJournal::Report(Napi::Env env, const FastPath::Progress& progress) {
-  // The result includes the durable write sequence number, so Deliver() need not pass that number to `on_durable_`.
-  // But if JavaScript is waiting for a record that it appended itself, `on_durable_` must still be called.
+  // The result tells JavaScript the durable write sequence number. Count that number as delivered, which saves a call
+  // of `on_durable_`. Do not do so while JavaScript waits for a record that it appended itself: it needs that call.
   if (last_write_sequence_ <= delivered_write_sequence_)
     delivered_write_sequence_ = std::max<uint64_t>(delivered_write_sequence_, progress.durable_write_sequence);
   return ToObject(env, progress);
 }
 
-// JavaScript: admits(batches, bytes). Returns false if the journal has no room for these batches now, but may later.
+// JavaScript: admits(batches, bytes). Returns whether the journal has room now for `batches` batches with `bytes` bytes
+// in total. False means a temporary shortage, such as a full disk. Any other refusal is thrown.
 Napi::Value NativeJournal::Admits(const Napi::CallbackInfo& info) {
   if (!CheckOpen(info.Env())) return info.Env().Undefined();
   Result<uint64_t> batches = ToInteger(info[0], "batches");

@@ -1,8 +1,8 @@
 // Exposes a Journal (journal/journal.h) to JavaScript, and brings the journal's events to the JavaScript thread.
 //
-// With io_uring, the JavaScript thread submits the writes, and the event loop watches the ring for completions. In the
-// other write modes, a thread of the journal writes, and wakes JavaScript through a thread-safe function of Node-API.
-// At most one call of that function is queued, and one call can report many events.
+// With io_uring, the JavaScript thread submits the writes (in Drive()), and the event loop watches the ring for
+// completions. In the other write modes, a thread of the journal writes, and wakes JavaScript through a thread-safe
+// function of Node-API. At most one call of that function is queued, and one call can report many events.
 //
 // While the fast path (link/fast_path.h) has a grant, the fast path's thread watches the ring in place of the event
 // loop. A completed write then wakes JavaScript only if JavaScript is waiting for a record that it appended itself.
@@ -97,7 +97,8 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   void OnDurable(uint64_t write_sequence) override {
     const bool is_taken = fast_path_.OnDurable(write_sequence);
     durable_write_sequence_ = write_sequence;
-    // Do not wake JavaScript if the fast path has handled the event and JavaScript is not waiting for any record.
+    // Do not wake JavaScript if the fast path has handled the event, and JavaScript already knows that all of its own
+    // records are durable.
     if (is_taken && last_write_sequence_ <= delivered_write_sequence_) return;
     // No wake-up is needed inside Drive() on the JavaScript thread, because the caller of Drive() delivers the event.
     if (std::this_thread::get_id() != thread_ || !driving_) WakeUp();

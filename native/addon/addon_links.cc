@@ -16,7 +16,8 @@ namespace {
 
 constexpr napi_type_tag kLinksTag = {0x6b1f0c5d2a7e4391, 0x9d3c58e1b40f7a26};
 // Events reach JavaScript in a shared buffer. Each event is a header followed by a payload. The header holds: u32 link
-// id, u32 payload length, u16 kind, u16 close code, and u32 microseconds for which the event was held back.
+// id, u32 payload length, u16 kind, u16 WebSocket close code, and u32 microseconds for which the addon has delayed the
+// event (see kMaxHeldMillis).
 constexpr size_t kEventHeaderBytes = 16;
 constexpr size_t kMinEventsBytes = 4096;
 // On a leader, the addon holds a scribe's reply to an append back from JavaScript until a quorum has replied, because
@@ -40,8 +41,8 @@ bool Link::Start(Napi::Env env) {
 std::shared_ptr<Connection> Link::Lend() {
   const bool is_quiet = connection_->input() == Connection::State::kOpen && connection_->outbox_bytes() == 0;
   if (!is_reading() || owes_item_ || reply_.is_held() || !is_quiet) return nullptr;
-  // Do not lend the link while a message is only partly received. While a large message arrives, JavaScript needs the
-  // kPartial events to know that the leader is alive, and the fast path does not report them.
+  // Do not lend the link while a message is only partly received. The event loop reports each part of a large message
+  // with a kPartial event, from which JavaScript knows that the leader is alive. The fast path sends no such events.
   if (connection_->reader().in_message()) return nullptr;
   is_lent_ = true;
   Update();

@@ -48,7 +48,7 @@ class Link : public std::enable_shared_from_this<Link> {
   HeldReply reply_;
   uint64_t seen_bytes_ = 0;  // Number of bytes that had been received at the last DeliverState().
   bool is_lent_ = false;
-  // True after the fast path has handed the link back, until the event loop has delivered a frame. The link is not lent
+  // True from when the fast path hands the link back until the event loop has delivered a frame. The link is not lent
   // during that time. Otherwise a frame that the fast path refuses could pass between the two threads forever.
   bool owes_item_ = false;
   bool has_reported_end_ = false;
@@ -90,9 +90,9 @@ class NativeLinks final : public Napi::ObjectWrap<NativeLinks> {
   Napi::Reference<Napi::Uint8Array> events_reference_;
   std::span<uint8_t> events_;  // Shared with JavaScript.
   size_t queued_bytes_ = 0;
-  // A scribe's reply cannot commit anything until a quorum has stored more than is already committed. So a
-  // leader's addon holds replies back from JavaScript (link/held_reply.h), until `quorum_` links have reported a
-  // durable index above the commit index `commit_`. If `quorum_` is 0, no reply is held back.
+  // To save calls into JavaScript, a leader's addon holds back the scribes' replies to appends (link/held_reply.h). It
+  // delivers them together once they can commit something: when `quorum_` links have reported a durable index above the
+  // commit index `commit_`. JavaScript sets both numbers with AwaitQuorum(). If `quorum_` is 0, no reply is held back.
   uint64_t quorum_ = 0;
   uint64_t commit_ = 0;
   bool has_hook_ = false;

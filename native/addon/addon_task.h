@@ -13,8 +13,8 @@
 
 namespace scriptorium::addon {
 
-// A task has two steps. `work` runs on another thread, and returns a status. `value` then runs on the JavaScript
-// thread, and builds the result with which the promise is resolved. If `work` has failed, the promise is rejected.
+// A task has two steps. First `work` runs on another thread, and returns a status. Then `value` runs on the JavaScript
+// thread, and builds the result. The promise is resolved with that result, or rejected if `work` has failed.
 class Task final : public Napi::AsyncWorker {
  public:
   using Work = std::function<Status()>;

@@ -40,8 +40,8 @@ constexpr bool kSupported = false;
 #endif
 
 constexpr size_t kStackBytes = 64 << 10;
-// How long the child outlives its parent. The kernel frees the shared memory when the child exits. That takes CPU time,
-// so the child waits until a new leader has had time to be elected.
+// How long the child outlives its parent. When the child exits, the kernel frees the shared memory, which takes CPU
+// time. The delay lets the election of a new leader finish before that work begins.
 constexpr timespec kTimeout = {0, 250'000'000};
 constexpr int kNicest = 19;
 

@@ -15,6 +15,7 @@
 
 namespace scriptorium {
 
+// The largest alignment that a disk may require for O_DIRECT. The journal refuses a disk that requires more.
 inline constexpr uint32_t kMaxAlignment = 64 << 10;
 inline constexpr size_t kHugePageBytes = 2 << 20;
 

@@ -35,8 +35,11 @@ inline BlockMemory AloneBlock(size_t bytes) {
   return {std::make_shared<AlignedBuffer>(bytes, alignment), 0, bytes};
 }
 
-// Allocates the memory for blocks from slabs. The size of a slab is rounded up to whole huge pages (2 MiB). The first
-// two blocks get separate buffers instead: a journal with little work needs no more, and would waste most of a slab.
+// Cuts the memory for blocks from slabs, one block after another. If a block does not fit into the current slab, it
+// starts a new slab, whose size is the block's size rounded up to whole huge pages (2 MiB).
+//
+// The first two blocks get buffers of their own. A journal with little work needs only those two blocks, and would
+// waste most of a slab.
 class BlockSlabs {
  public:
   BlockMemory Cut(size_t bytes) {

@@ -56,8 +56,8 @@ uint32_t UpdatePortable(uint32_t crc, const uint8_t* data, size_t bytes) {
 // The CRC instruction takes three cycles, but the processor can start one in every cycle. So the data is cut into
 // stripes of this size, and the checksums of three stripes are computed in parallel and then combined.
 constexpr size_t kStripeBytes = 1024;
-// A table with which Shift() advances a checksum over a fixed number of zero bytes. This is how checksums are combined:
-// the checksum of A followed by B is that of A, advanced over as many zero bytes as B has, XOR that of B.
+// Two checksums are combined like this: crc(A followed by B) = Shift(crc(A)) XOR crc(B). Shift() advances a checksum
+// over as many zero bytes as B is long. A ShiftTable is the lookup table of Shift() for one fixed length of B.
 using ShiftTable = std::array<std::array<uint32_t, 256>, 4>;
 
 constexpr ShiftTable MakeShiftTable(size_t zero_bytes) {

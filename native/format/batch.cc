@@ -41,7 +41,8 @@ Result<BatchHeader> ReadFields(std::span<const uint8_t> bytes) {
   return header;
 }
 
-// Returns true if the place field of a bulk batch (see IsBulk in batch.h) matches the checksum that follows it.
+// A bulk batch has a "place field", which says where its content belongs in a data blob (see IsBulk in batch.h).
+// Returns true if that field matches the checksum that follows it.
 bool HasValidPlace(const uint8_t* batch) {
   return Load<uint32_t>(batch + kPlaceOffset + kPlaceBytes) == Crc32c(batch + kPlaceOffset, kPlaceBytes);
 }

@@ -30,15 +30,16 @@ inline constexpr uint8_t kBatchLastKind = 7;
 // Returns true for a bulk batch: one that carries an out-of-line value, or the plan from which scribes build a data
 // blob. Only scribes need that content (src/wire/batch/bulk.ts).
 //
-// A bulk batch has exactly one entry. The entry begins with the place field, which holds the id of a data blob, an
-// offset and a length. A checksum of the place field follows. A stub is a bulk batch cut off after this checksum.
+// A bulk batch has exactly one entry. After the entry's 4-byte length comes the place field, which holds the id of a
+// data blob, an offset and a length. A checksum of the place field follows, and then the large content. A stub is a
+// bulk batch cut off after this checksum.
 constexpr bool IsBulk(uint8_t kind) { return kind == kBatchOutOfLineValue || kind == kBatchPlan; }
 inline constexpr size_t kPlaceOffset = kBatchHeaderBytes + 4;
 inline constexpr size_t kPlaceBytes = 16;
 inline constexpr size_t kStubBytes = kPlaceOffset + kPlaceBytes + 4;
 
-// A batch is "lost" if its content was damaged on disk and WriteLostHeader has given it a new header. That header has
-// this value in place of a timestamp.
+// When compaction frees a segment, it must move the damaged batches too. Their headers may be damaged as well, so each
+// copy gets a new header from WriteLostHeader. Such a batch is called "lost", and has this value as its timestamp.
 inline constexpr uint64_t kLostTime = UINT64_MAX;
 
 struct BatchHeader {
@@ -54,8 +55,8 @@ struct BatchHeader {
   uint64_t bytes() const { return kBatchHeaderBytes + uint64_t{content_bytes}; }
   uint64_t last_index() const { return first_index + count - 1; }
   bool lost() const { return timestamp_millis == kLostTime; }
-  // Returns the checksum of the content that was written together with this header. For a lost batch, that content was
-  // already damaged, and `content_crc` holds its checksum with all bits inverted.
+  // Returns the checksum that the content had when this header was written. The content of a lost batch was already
+  // damaged by then, and its `content_crc` is that checksum with all bits inverted, so that it never matches.
   uint32_t written_crc() const { return lost() ? ~content_crc : content_crc; }
   // Returns the checksum of the original, undamaged content, or nothing if the batch is lost.
   std::optional<uint32_t> known_content_crc() const { return lost() ? std::nullopt : std::optional(content_crc); }

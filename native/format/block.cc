@@ -147,8 +147,8 @@ BlockHeader BlockBuffer::Finish(uint64_t nonce, uint64_t durable_through, uint32
   SumSectors(header.block_bytes);
   const std::span<uint32_t> crcs = std::span(crcs_).first(header.block_bytes / kSectorBytes);
   header.content_crc = ContentCrc(header.content_bytes);
-  // Count the sectors whose new content equals the file's old content (see BlockHeader::same_sectors). The first sector
-  // is skipped: it holds the new header, so it always differs.
+  // Count the sectors whose new content happens to equal the file's old content. Recovery needs this count, or it would
+  // take them for sectors that a crash left unwritten. The first sector holds the new header, so it always differs.
   const auto rest_offset = header.offset + static_cast<uint32_t>(kSectorBytes);
   header.same_sectors = prior.in_table()
                             ? prior.CountUnwritten(crcs.subspan(1), rest_offset)

@@ -57,9 +57,9 @@ struct BlockHeader {
   uint32_t record_count = 0;
   uint32_t content_crc = 0;
   uint32_t previous_crc = 0;  // Header checksum of the previous block; 0 for the first block of a journal.
-  // Recovery takes a sector that still has the file's old content as a sign that a crash interrupted the write. But a
-  // sector's new content may equal its old content by coincidence. This field counts such sectors in the block, and
-  // recovery suspects an interrupted write only if it finds more.
+  // The number of sectors in this block whose new content happens to equal the file's old content. Recovery takes a
+  // sector with the old content as a sign that a crash interrupted the write, but only if it finds more such sectors
+  // than this number.
   uint32_t same_sectors = 0;
   uint32_t header_crc = 0;
 };
@@ -152,7 +152,9 @@ class BlockBuffer {
   uint64_t sequence_ = 0;
   uint64_t last_ordinal_ = 0;
   size_t used_ = kBlockHeaderBytes;  // Offset at which the next record goes.
-  size_t summed_ = kSectorBytes;     // Offset of the next sector whose checksum must be added to `crcs_`.
+  // Offset of the next sector whose checksum must be added to `crcs_`. The first sector is skipped, because it holds
+  // the header, which only Finish() writes.
+  size_t summed_ = kSectorBytes;
   size_t limit_ = 0;
   size_t alignment_ = 1;
   uint32_t record_count_ = 0;

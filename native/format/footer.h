@@ -37,7 +37,8 @@ class FooterBuilder {
   // Returns an upper bound for the footer's size on disk, in bytes, after `records` more records are added.
   // `payload_bytes` is the total size of the payloads that the footer must copy from these records.
   uint64_t SpaceWith(size_t records, size_t payload_bytes, uint32_t alignment) const;
-  // Returns the payloads of the records that form the footer. Each record must be written to a separate block.
+  // Returns the footer in encoded form. The footer is itself written as one or more journal records, the "footer
+  // records", and the result has the payload of each. Each footer record must be written to a separate block.
   std::vector<std::vector<uint8_t>> Payloads() const;
 
  private:

@@ -31,7 +31,8 @@ bool FillFromSums(File& file, uint64_t free_segment, const SegmentHeader& next, 
   return loaded.ok() && loaded.value();
 }
 
-// Fills `table` with a checksum for each sector of a free segment. Reads the whole file if it stores no checksums.
+// Fills `table` with a checksum for each sector of a free segment. Uses the checksums that are stored in the file if
+// they are usable, and otherwise reads the whole file.
 Status NoteContent(File& file, uint64_t free_segment, const SegmentHeader& next, const std::atomic<bool>* abandon,
                    uint8_t* table) {
   if (FillFromSums(file, free_segment, next, table)) return Status();
@@ -64,8 +65,8 @@ Status Recycle(File& file, uint64_t free_segment, SegmentHeader* header, PriorCo
 }
 
 // Prepares a file that has never been a segment. Recovery recognizes its unwritten sectors by their zeros, so
-// everything after the headers must read as zeros. If the file system reports that range as a hole, only the headers
-// are written. Otherwise zeros are written too.
+// everything after the headers must read as zeros. If the file system reports that range as a hole, it already does,
+// and only the headers are written. Otherwise the range is filled with zeros.
 Status UseNew(File& file, const SegmentHeader& header, const std::atomic<bool>* abandon) {
   const uint64_t front = RoundUp(2 * kSegmentHeaderBytes, header.alignment);
   const Hole hole = file.NextHole(front);

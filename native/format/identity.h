@@ -24,7 +24,7 @@ inline constexpr uint32_t kExtendedFormatVersion = 3;
 inline constexpr size_t kIdentityBytes = 128;
 inline constexpr size_t kMaxScribeIdBytes = 64;
 
-// A 128-bit id of a cluster, of a scribe's storage, or of one run of a worker process.
+// A 128-bit id of a cluster, of a scribe's storage, or of a worker's incarnation.
 using Id128 = std::array<uint8_t, 16>;
 
 std::string ToHex(const Id128& id);

@@ -16,7 +16,7 @@
 
 namespace scriptorium {
 
-// Returns the size of a table that has one checksum for each sector of `segment_bytes` bytes.
+// Returns the size in bytes of the table for a segment whose size is `segment_bytes`.
 constexpr uint64_t PriorTableBytes(uint64_t segment_bytes) { return segment_bytes / kSectorBytes * sizeof(uint32_t); }
 
 class PriorContent {

@@ -1,6 +1,6 @@
 // Before a segment file is reused, the journal needs a checksum of each of its old sectors, so that recovery can later
-// tell which sectors were never overwritten (prior_content.h). Computing the checksums then would mean reading the
-// whole file. To avoid that, the writer collects them while it fills a segment, and stores them after the footer.
+// tell which sectors were never overwritten (prior_content.h). Computing the checksums at the time of reuse would mean
+// reading the whole file. So the writer collects them while it fills a segment, and stores them after the footer.
 #ifndef SCRIPTORIUM_SECTOR_SUMS_H_
 #define SCRIPTORIUM_SECTOR_SUMS_H_
 

@@ -33,9 +33,10 @@ inline constexpr uint64_t kMaxSegmentBytes = 1 << 30;
 inline constexpr uint64_t kMinSegmentBytes = kMaxAlignment;
 // An embedded log starts with small segments, so that a new log takes less than 1 MiB. This is the size of the first.
 inline constexpr uint64_t kSmallSegmentBytes = 896 << 10;
-// Size of the segment after a small first segment. Each later segment doubles in size, up to the full size. The second
-// segment must have room for the largest batch. It also begins with one base record for each sublog, so it must have
-// room for as many base records as there can be sublogs at the end of the first segment.
+// Size of the segment after a small first segment. Each later segment doubles in size, up to the full size.
+//
+// The second segment must have room for the largest batch. It also needs room for its base records (base_record.h):
+// one for each sublog, even if the first segment has created as many sublogs as it could hold.
 inline constexpr uint64_t kSecondSegmentBytes = 8 << 20;
 
 // The name under which a file is written before it is renamed to its final name.

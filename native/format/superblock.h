@@ -22,7 +22,7 @@ inline constexpr uint64_t kSuperblockSlots[] = {0, 4096};  // Byte offsets of th
 
 struct Superblock {
   Identity identity;
-  uint64_t sequence = 0;     // Last block known to be durable; 0 if there is none.
+  uint64_t sequence = 0;     // Sequence number of the last block known to be durable; 0 if there is none.
   uint64_t write_count = 0;  // Counts the writes to the file; the slot with the higher number is newer.
 };
 

@@ -30,9 +30,9 @@ void EncodeTrailer(const Trailer& trailer, uint8_t* to);
 // Decodes a trailer. Returns false if the trailer is invalid, or is left over from an earlier use of the segment file.
 bool DecodeTrailer(const uint8_t* at, const SegmentHeader& header, Trailer* trailer);
 
-// Returns true if the trailer can be written safely to a disk that writes in units of `alignment` bytes. That is not
-// the case if the segment was laid out for smaller units. The trailer and the last block could then share one unit of
-// the disk, and writing the trailer could damage that block.
+// Returns true if the trailer can be written safely to a disk that writes in units of `alignment` bytes. Returns false
+// if the segment was laid out for a smaller alignment. The trailer and the last block could then lie in the same unit,
+// and writing the trailer could damage that block.
 bool CanWriteTrailer(const SegmentHeader& header, uint32_t alignment);
 // Writes the trailer and syncs the file. Requires CanWriteTrailer().
 Status WriteTrailer(File& file, const SegmentHeader& header, const Trailer& trailer);

@@ -86,8 +86,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (!journal.ok()) {
     REQUIRE(!inspection.verdict.ok());
   } else {
-    // InspectDirectory() reads every block, but Open() may read only the footer of a full segment. `footers` counts
-    // those segments. Only if there are any may the inspection refuse a directory that Open() accepts.
+    // The inspection reads every block, but Open() may read only the footer of a full segment, and so miss damage in
+    // its blocks. `footers` counts the segments read in this way. If there are none, the inspection must accept too.
     REQUIRE(inspection.verdict.ok() || journal.value()->report().footers > 0);
     (void)Describe(*journal.value());
   }

@@ -4,8 +4,8 @@
 // not thread-safe: Journal guards it with a mutex.
 //
 // Each change takes two calls. Check…() returns whether a record is allowed, and Apply…() changes the index after the
-// record was appended. Between the two calls, nothing else may change the same sublog. Recovery runs the same checks,
-// so it accepts every record that was appended.
+// record was appended. Between the two calls, nothing else may change the same sublog. Recovery uses the same checks
+// when it reads the records back, so it never refuses a record that the journal has accepted.
 //
 // During recovery, the index can have holes: log entries that must exist, but whose batches were not found yet. A hole
 // that remains after recovery counts as damage.
@@ -86,7 +86,8 @@ class Sublog {
 
   // Checks a batch that compaction has copied. The copy must match what the index knows about the original batch.
   Status CheckMove(const BatchHeader& batch) const;
-  // Points the index to the copy of a batch at `at`. The copy replaces the original, or fills part of a hole.
+  // Points the index to the copy of a batch at `at`. If the index knew the original batch, the copy replaces it. If the
+  // batch's entries lay in a hole, the copy fills that part of the hole.
   void ApplyMove(const BatchHeader& batch, Position at);
 
   // Marks a batch as damaged. Returns false if it was already marked, or if it is no longer stored on disk at `at`.
@@ -96,7 +97,8 @@ class Sublog {
   bool Unreadable(size_t at) const {
     return batches_[at].hole() || damaged_.find(batches_[at].first_index) != damaged_.end();
   }
-  // Accepts another scribe's copy of a damaged or missing batch only if it has the original content.
+  // Checks another scribe's copy of a damaged or missing batch, like CheckMove(). If the checksum of the original
+  // content is known (see MarkDamaged()), the copy must also have that checksum.
   Status CheckRepair(const BatchHeader& batch) const;
   // Rebuilds the header of a stored batch from the index, without reading the disk.
   BatchHeader Recall(uint64_t sublog, uint64_t first_index) const;
@@ -105,13 +107,14 @@ class Sublog {
 
   // True if the sublog has no state at all, so that a new segment needs no base record for it.
   bool blank() const { return Base() == SublogBase(); }
-  // Returns the state that each new segment stores for this sublog: everything but the batches.
+  // Returns the sublog's "base": all of its state except the batches. Each new segment stores it in a base record.
   SublogBase Base() const;
   // Sets the initial state of a sublog from `base`. A base does not say where the batches are stored, so all entries
   // of the log start out as one hole.
   void Adopt(const SublogBase& base);
 
-  // Stores a commit index that a leader sent, without checking it. Whoever reads commit_hint() must check it (R17).
+  // Stores a commit index that a leader sent, without comparing it with the log. So a caller of commit_hint() must not
+  // assume that the log holds that entry (R17).
   void ApplyCommitHint(IndexTerm hint) { commit_hint_ = hint; }
 
   // Returns the subscript in batches() of the batch that holds the entry `index`, which must be in (log_start, tail].
@@ -175,15 +178,17 @@ class LogIndex {
   Status Replay(const Record& record, Position block);
   // Like the above, for a record that is known only from the footer of `segment`.
   Status Replay(const FooterEntry& entry, uint32_t segment);
-  // Checks that a sublog's state equals `base`, the state saved at the start of a segment. If `adopt` is true, sets the
-  // state from `base` instead. Recovery does so for the first segment that it reads, since earlier records are gone.
+  // Handles a sublog's `base`, which was read from the start of a segment. If `adopt` is false, checks that the state
+  // that recovery has built so far equals `base`. If `adopt` is true, sets the state from `base`. Recovery adopts the
+  // bases of the first segment that it reads, because the records before that segment are gone.
   Status ReplayBase(uint64_t sublog, const SublogBase& base, bool adopt);
   // Returns TOO_LARGE if a new value of `bytes` bytes for `log` would exceed the limit for one value or for all values.
   Status CheckValue(const Sublog& log, size_t bytes) const;
   void ApplyValue(Sublog& log, std::span<const uint8_t> value);
   // Returns the number of sublogs that need a base record.
   size_t CountBases() const;
-  // Encodes the state of all sublogs for the start of a new segment. The first record holds the number of sublogs.
+  // Encodes the base records for the start of a new segment: one for each sublog that is not blank, preceded by a
+  // record that holds their count.
   std::vector<BasePayload> EncodeBases() const;
   const std::map<uint64_t, Sublog>& sublogs() const { return sublogs_; }
   std::vector<DamagedRange> Damage() const;
@@ -193,7 +198,8 @@ class LogIndex {
   Status ReplayBatch(const BatchHeader& batch, bool moved, Position at);
   Status ReplaySmall(RecordType type, uint64_t sublog, std::span<const uint8_t> payload);
 
-  std::unique_ptr<SegmentUse> use_ = std::make_unique<SegmentUse>();  // Must not move: each Sublog points to it.
+  // Each Sublog points to this object. It is on the heap, so that it keeps its address if the LogIndex is moved.
+  std::unique_ptr<SegmentUse> use_ = std::make_unique<SegmentUse>();
   std::map<uint64_t, Sublog> sublogs_;
   size_t value_bytes_ = 0;
   // Points into `sublogs_`, to make the lookup on every append fast. Sublogs are never removed, so pointers stay valid.

@@ -26,8 +26,8 @@ class DescriptorReserve {
   void RemoveUser();
   // Closes one reserved file descriptor, so that another file can be opened. Returns false if the reserve is empty.
   bool Spend();
-  // Closes the file with the descriptor `number`. If the reserve is not full, it takes over that number in the same
-  // step, so that no other thread can get the number.
+  // Closes the file with the descriptor `number`. If the reserve is not full, the reserve keeps that descriptor. Both
+  // happen in one step, so that no other thread can take the descriptor in between.
   void Close(int number);
   // Fills the reserve again, as far as possible. Call this after a file was closed by other means than Close().
   void Refill();

@@ -123,15 +123,15 @@ class PosixFileSystemImplementation final : public FileSystem {
     if (descriptor.number() < 0) {
       if (errno == ELOOP) return Status(Code::kCorrupt, path + ": a journal file must not be a symbolic link");
       const int error = errno;
-      // errno does not reliably say that `path` is a directory or a device, so check the file type.
+      // If `path` is a directory or a device, the error should say so. errno does not reliably tell, so check the type.
       const bool found = fstatat(place.directory, place.name.c_str(), &info, AT_SYMLINK_NOFOLLOW) == 0;
       return found && !S_ISREG(info.st_mode) ? NotAFile(path) : FromErrno(error, "open", path);
     }
     if (fstat(descriptor.number(), &info) != 0) return FromErrno(errno, "stat", path);
     if (!S_ISREG(info.st_mode)) return NotAFile(path);
     // A direct write can still be in flight after this process has been killed. To make such a write detectable, take a
-    // shared lock on each file that is opened for direct writes. The kernel keeps the lock until all writes have
-    // finished. The next process that opens the journal tests for the lock with BeingWritten().
+    // shared lock on each file that is opened for direct writes. Even if the process dies, Linux releases the lock only
+    // when its writes have finished. The next process that opens the journal tests for the lock with BeingWritten().
     while (direct && mode != OpenMode::kRead && flock(descriptor.number(), LOCK_SH) != 0) {
       if (errno != EINTR) return FromErrno(errno, "lock", path);
     }

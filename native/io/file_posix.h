@@ -15,13 +15,13 @@ namespace scriptorium {
 // directory even if it is renamed or replaced.
 std::unique_ptr<FileSystem> PosixFileSystemWithin(int directory, const std::string& path);
 
-// A directory lock that also gives access to the files in the locked directory. Implements FileSystem::Within.
+// A directory lock that also gives access to the files in the locked directory. FileSystem::Within() returns files().
 class LockedDirectory : public DirectoryLock {
  public:
   virtual FileSystem& files() = 0;
 };
 
-// Locks the lock file at `path` and its directory. Implements FileSystem::Lock for Linux.
+// Takes two locks: one on the file at `path`, and one on that file's directory. Implements FileSystem::Lock for Linux.
 Result<std::unique_ptr<DirectoryLock>> LockPosixDirectory(const std::string& path);
 
 }  // namespace scriptorium

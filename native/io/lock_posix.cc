@@ -52,7 +52,7 @@ class PosixLock final : public LockedDirectory {
   Status TakeDirectory() {
     // An flock belongs to the open file, not to the process: a second open in the same process fails as well.
     if (flock(directory_.number(), LOCK_EX | LOCK_NB) == 0) return Status();
-    // Some file systems cannot lock directories. There, the lock on the file LOCK is enough.
+    // Some file systems cannot lock directories. That is not an error: the journal then relies on the file LOCK alone.
     if (errno != EWOULDBLOCK) return Status();
     const Descriptor file = OpenDescriptor(directory_.number(), name_, O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
     // The directory is locked already, and the error should say by whom. The file LOCK holds the id of the process that

@@ -1,7 +1,7 @@
 // Finds out what kind of file system and disk a directory is on, and fills in a Volume (file.h). The journal uses the
 // result to choose how it writes, and to refuse or warn about storage that loses synced data in a power cut.
 //
-// A running program cannot test what would survive a power cut, so this file judges by the type of the file system and
+// A running program cannot test what would survive a power cut, so this file decides by the type of the file system and
 // its mount options. It also reports whether a write with the flag RWF_DSYNC is known to be durable without an fsync.
 #include <fcntl.h>
 #include <linux/fiemap.h>

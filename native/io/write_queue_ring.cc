@@ -37,9 +37,10 @@ bool HasFreeDescriptor() {
   return descriptor >= 0 && close(descriptor) == 0;
 }
 
-// Returns the error for a ring that could not be set up. Callers retry after RESOURCE_EXHAUSTED, so this function
-// returns it only if the process is out of file descriptors. ENOMEM becomes a plain I/O error, because a retry may
-// never succeed: some kernels count a ring against the user's limit of locked memory, which other programs may use up.
+// Returns the error for a ring that could not be set up. FromErrno() reports a lack of file descriptors or of memory as
+// RESOURCE_EXHAUSTED, after which callers retry. That code is kept only if the process is out of file descriptors.
+// A lack of memory becomes a plain I/O error, because a retry may never succeed: some kernels count a ring against the
+// user's limit of locked memory, which other programs may use up.
 Status SetupError(int error, const char* operation) {
   const Status status =
       FromErrno(error, operation, error == ENOMEM ? "io_uring (in locked memory, see `ulimit -l`)" : "io_uring");

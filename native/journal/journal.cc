@@ -101,12 +101,12 @@ Status Journal::Begin(const OpenOptions& options, uint32_t segment, bool is_smal
     if (Status status = scrubber_.Start(options.scrub_bytes_per_second); !status.ok()) return status;
   }
   // Write a block now, without waiting for the first append, in two cases:
-  // - The recovered blocks are not followed by a seal, so nothing on disk shows that the last ones are durable. The new
-  //   block's header will show this, so that a later recovery cannot drop them as torn.
+  // - The recovered blocks are not followed by a seal (see NothingToSeal()), so nothing on disk shows that the last
+  //   ones are durable. The new block's header will show this, so that a later recovery cannot drop them as torn.
   // - The first segment is small. If the first record is too large for it, the journal must finish that segment and
   //   move on to the next one, and only a segment that has a block can be finished.
   if ((!NothingToSeal() || is_small) && segments_->Exists(segment)) {
-    // BeginSegment() reads the index, which compaction and the scrubber already use on their threads.
+    // BeginSegment() reads `index_`. Lock it, because the threads for compaction and scrubbing are already running.
     const std::lock_guard lock(mutex_);
     commit_->BeginSegment();
   }
@@ -138,8 +138,8 @@ Journal::Journal(FileSystem& files, const OpenOptions& options, Identity identit
       superblock_sequence_(recovered.superblock_sequence),
       segments_with_base_(recovered.based.begin(), recovered.based.end()),
       released_(recovered.released) {
-  // With kCaller, the journal's user submits blocks and handles completed writes, by calling Drive(). For that it needs
-  // a file descriptor that signals completed writes. If the queue has none, the journal's own thread does this work.
+  // With DrivenBy::kCaller, the journal's user calls Drive() to submit blocks and handle completed writes. The user
+  // needs a file descriptor that signals those writes. If the queue has none, the journal's own thread does this work.
   if (driven_by_ == DrivenBy::kCaller && queue.queue->event_descriptor() < 0) driven_by_ = DrivenBy::kThread;
   if (driven_by_ == DrivenBy::kThread) blocks_in_flight_ = 1;
   segments_ = std::make_unique<SegmentStore>(
@@ -176,8 +176,10 @@ Result<uint64_t> Journal::Take(RecordType type, uint64_t sublog, std::span<const
   Result<GroupCommit::Appended> appended = commit_->Append(type, sublog, payload);
   if (!appended.ok()) return appended.status();
   apply(*log.value(), appended.value().payload);
-  // Release old segments if this record may have made them unneeded. A truncation does so by dropping batches. The
-  // first record of a new segment does so because that segment begins with a copy of the state of all sublogs.
+  // Release old segments if this record may have made them unneeded. That can happen in two ways:
+  // - It is a truncation, and has dropped the last batches that were needed in an old segment.
+  // - It is the first record of a new segment. That segment begins with a copy of the state of all sublogs, so the
+  //   older segments are no longer needed for that state.
   const bool begun = segments_with_base_.insert(appended.value().payload.segment).second;
   if (begun || type == RecordType::kTruncatePrefix || type == RecordType::kTruncateSuffix) ReleaseDead();
   return appended.value().write_sequence;

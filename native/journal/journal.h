@@ -3,8 +3,9 @@
 // header is the interface of the storage engine, which does not depend on Node.js. Any thread may call any method,
 // unless the method's comment says otherwise.
 //
-// Methods that append return a write sequence number immediately. A record is durable when the JournalListener is
-// called with its number or a higher one. Reads return only durable bytes with a valid checksum.
+// Methods that append do not wait for the disk. They return a write sequence number, which grows with each record. A
+// record is durable once the journal has reported that number, or a higher one, to its JournalListener. Reads return
+// only durable bytes with a valid checksum.
 //
 // Journal combines three parts. Recovery (recovery/recovery.h) reads the directory when it is opened. The index
 // (index/log_index.h) knows where each batch is. Group commit (write/group_commit.h) writes. The files in this folder:
@@ -123,10 +124,10 @@ class Journal {
   // Appends a batch. It must directly follow the log's last entry, and its term must not be lower than that entry's.
   // Returns NO_SPACE on a full disk. Like all appending methods, returns the write sequence number of its last record.
   Result<uint64_t> Append(std::span<const uint8_t> batch);
-  // Fills in the checksums of batches that are adjacent in memory, and appends the batches. Appends nothing if a batch
-  // is invalid or space is lacking. After any other error, the batches before the failed one stay appended.
+  // Appends one or more batches that lie back to back in `batches`, after filling in their checksums. Appends nothing
+  // if a batch is invalid or space is lacking. After any other error, the batches before the failed one stay appended.
   Result<uint64_t> FinishAndAppend(std::span<uint8_t> batches);
-  // Appends batches that are adjacent in memory and already have checksums, which are verified. Appends nothing unless
+  // Like FinishAndAppend(), but for batches that already have checksums, which it verifies. Appends nothing unless
   // there is room for the batches plus `headroom_bytes`.
   Result<uint64_t> AppendAll(std::span<const uint8_t> batches, size_t headroom_bytes);
   // Checks for space before an append. Returns OK if there is room for `batches` batches with a total size of `bytes`.
@@ -146,7 +147,8 @@ class Journal {
   // change may have a batch, and at most one may have a value.
   Result<uint64_t> Apply(std::span<const Change> changes);
 
-  // Replaces a damaged batch with an intact copy from another scribe. Returns BAD_OPTION if the copy does not match.
+  // Replaces a damaged batch with an intact copy from another scribe. Returns BAD_OPTION if the copy differs from the
+  // batch that was stored, or if that batch is not damaged.
   Result<uint64_t> Repair(std::span<const uint8_t> batch);
   std::vector<DamagedRange> Damage() const;
 
@@ -166,8 +168,9 @@ class Journal {
 
   // Deletes, in the background, the segment files that are kept for reuse. Call this when other data needs their space.
   void GiveUpFreeSegments() { segments_->GiveUpFreeSegments(); }
-  // Makes compaction free more space. Normally, compaction empties old segments only if that frees more than four times
-  // as many bytes as it copies. For the segments that are full at the time of this call, the factor becomes 1.
+  // Makes compaction free more space. Compaction copies the batches that are still needed out of old segments. Normally
+  // it does so only if it frees more than four times as many bytes as it copies. For the segments that are already full
+  // at this call, it is enough that it frees more than it copies.
   void Reclaim();
 
   // Checks the next few batches for damage (see Scrubber::Step()). Call this only if no scrubber thread runs.
@@ -211,8 +214,9 @@ class Journal {
   Status Begin(const OpenOptions& options, uint32_t segment, bool is_small);
   bool SaveBegunSequence();
   Status SaveDurableSequence(uint64_t sequence);
-  // A seal is an empty record that shows that all earlier blocks were durable. A journal writes one when it becomes
-  // idle and when it is closed. Returns true if recovery found a seal at the end, or found no block at all.
+  // Returns true if the recovered blocks need no seal, because they already end with one or there are no blocks. A seal
+  // is an empty record that shows that all earlier blocks were durable. A journal writes one when it becomes idle and
+  // when it is closed.
   bool NothingToSeal() const { return report_.sealed || report_.blocks == 0; }
   Status AdmitBatches(size_t batches, size_t bytes);
   Result<uint64_t> AppendEach(std::span<const BatchHeader> headers, std::span<const uint8_t> batches);
@@ -264,7 +268,8 @@ class Journal {
   std::mutex admission_mutex_;
   mutable std::mutex mutex_;  // Guards index_. Held during each append, so that index_ gets the records in disk order.
   LogIndex index_;
-  // Number of the last block that is durable according to the superblock. This is not a write sequence number.
+  // The sequence number of the last block that the superblock records as durable. It counts blocks, whereas a write
+  // sequence number counts records.
   std::optional<uint64_t> superblock_sequence_;
   // Segments that begin with the state of all sublogs. Recovery can start in these.
   std::set<uint64_t> segments_with_base_;
@@ -282,9 +287,9 @@ inline constexpr char kIdentityName[] = "IDENTITY";
 inline constexpr char kFormattingName[] = "FORMATTING";
 inline constexpr char kLockName[] = "LOCK";
 
-// Returns the properties of the file system that holds `directory`. Finding them out opens the file LOCK, so lock the
-// directory first, which creates that file. Unless `allow_buffered` is true, returns NO_DIRECT_IO if direct I/O fails
-// or the file system is volatile, like tmpfs.
+// Returns the properties of the file system that holds `directory`. Lock the directory first: this function opens the
+// file LOCK, which locking creates. Unless `allow_buffered` is true, returns NO_DIRECT_IO if direct I/O fails or the
+// file system is volatile, like tmpfs.
 Result<Volume> ChooseVolume(FileSystem& files, const std::string& directory, bool allow_buffered);
 // Reads the identity of a formatted directory. If the file IDENTITY is lost, reads the copy in the superblock.
 Result<LoadedIdentity> LoadIdentity(FileSystem& files, const std::string& directory);

@@ -1,7 +1,7 @@
 // Implements journal compaction, which frees disk space in the background. Segment files are deleted oldest first, so
 // one old batch that is still needed (a live batch) keeps all later segments on disk. Compaction copies such batches,
-// even damaged ones, to the end of the journal. The old copy stays in use until the new copy is durable. Each run frees
-// more segments than it fills, so compaction cannot go on forever.
+// even damaged ones, to the end of the journal. The old copy stays in use until the new copy is durable. Compaction
+// starts only if it will free more space than its copies take, so it cannot go on forever.
 //
 // On a full disk, no new segment can be created. Compaction then copies only the batches of the oldest segment, and
 // only if they fit into the newest segment.
@@ -20,8 +20,9 @@ constexpr size_t kMaxMovedBytes = 1 << 20;
 constexpr int64_t kWorthWhile = 4;
 // Maximum length of the list of batches that compaction will move. The limit keeps the list at a few megabytes.
 constexpr size_t kMaxLiveBatches = 1 << 16;
-// Compaction releases the journal's mutex regularly, so that appends can run. In one hold of the mutex, it scans at
-// most kMaxScanned batches, or points the index to the new copies of at most kMaxSettled batches.
+// Compaction releases the journal's mutex regularly, so that appends can run. While it holds the mutex, it either scans
+// at most kMaxScanned batches, or settles at most kMaxSettled moves. To settle a move is to point the index to the
+// batch's new copy.
 constexpr size_t kMaxScanned = 1 << 15;
 constexpr size_t kMaxSettled = 1 << 10;
 // How long compaction sleeps between two parts of a scan, so that waiting threads get the mutex.
@@ -40,8 +41,8 @@ bool Journal::Compact() {
     if (SettleMoves()) return true;
     if (!moves_.empty()) return false;
   }
-  // On a full disk, drop the list, which may span many segments. FindLiveBatches() then lists only the batches of the
-  // oldest segment, because one free segment is enough to continue.
+  // On a full disk, discard the list of batches to move, which may span many segments. FindLiveBatches() then lists
+  // only the batches of the oldest segment. Freeing that one segment is enough for the journal to write again.
   if (!segments_->space().ok()) live_batches_.clear();
   if (live_batches_.empty()) FindLiveBatches();
   if (live_batches_.empty()) return false;
@@ -89,8 +90,8 @@ bool Journal::SettleMoves() {
 }
 
 // Chooses how far to compact, and returns the number of the last segment to empty. The choice maximizes the gain: the
-// bytes freed, minus kWorthWhile times the bytes copied. (After Reclaim(), the factor is 1.) Returns 0 if no choice has
-// a positive gain. The caller must hold the mutex.
+// bytes freed, minus kWorthWhile times the bytes copied. For segments that were already full when Reclaim() was called,
+// the factor is 1 instead of kWorthWhile. Returns 0 if no choice has a positive gain. The caller must hold the mutex.
 uint32_t Journal::FindWorthwhile() const {
   const auto& live = index_.use().live_bytes();
   const uint32_t newest = commit_->durable_end().segment;
@@ -106,7 +107,8 @@ uint32_t Journal::FindWorthwhile() const {
   for (auto at = live.begin(); at != live.end() && at->first < newest;) {
     const uint32_t segment = at->first;
     wanted += static_cast<int64_t>(at->second);
-    // Emptying all segments up to `segment` also frees the newer segments before `next`, which have no live batches.
+    // `next` is the next segment that must stay: it has live batches, or is the newest. Emptying all segments up to
+    // `segment` frees all segments before `next`. `freed` leaves out the last of those, so it errs on the low side.
     const uint32_t next = ++at == live.end() ? newest : std::min(at->first, newest);
     for (; counted + 1 < next; ++counted) freed += static_cast<int64_t>(segments_->SizeOf(counted)) - base_bytes;
     const int64_t gain = freed - (segment < reclaim_below_ ? 1 : kWorthWhile) * wanted;
@@ -189,9 +191,9 @@ bool Journal::Move(const ReadPlan::Piece& piece, std::span<uint8_t> bytes, bool 
   std::lock_guard lock(mutex_);
   const Position from{piece.segment, piece.offset};
   if (!IsStoredAt(piece.sublog, piece.first_index, from)) return true;
-  // A truncation may have removed the last entries of this batch, although their bytes are still in it. The record of
-  // that truncation will be deleted with the old segments, and recovery would then find the entries again in the new
-  // copy. So lower the count in the copy's header to the number of entries that remain.
+  // A truncation may have removed this batch's last entries from the log, although the batch still holds their bytes.
+  // The journal record of that truncation will be deleted with the old segments, and recovery would then find the
+  // entries again in the new copy. So lower the count in the copy's header to the number of entries that remain.
   LimitCount(bytes.data(), index_.Find(piece.sublog).Recall(piece.sublog, piece.first_index).count);
   Result<BatchHeader> batch = ParseBatchHeader(bytes);
   if (!batch.ok() || !index_.Find(piece.sublog).CheckMove(batch.value()).ok()) return false;

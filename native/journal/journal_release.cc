@@ -1,6 +1,7 @@
 // Deletes old segments that no sublog needs, in two steps. First the journal appends a release record, which names the
-// oldest segment to keep. That segment must begin with base records, which repeat the state of all sublogs. The older
-// segments are deleted only once the release record and all records before it are durable.
+// oldest segment to keep. Recovery will start in that segment, so it must begin with base records, which repeat the
+// state of all sublogs. Then, once the release record and all records before it are durable, the older segments are
+// deleted.
 #include "base/assert.h"
 #include "journal/journal.h"
 

@@ -20,8 +20,8 @@ struct ReadPlan {
     uint32_t segment;
     uint32_t offset;
     uint32_t bytes;
-    // If true, only the first kStubBytes of the batch are read. These are the stub of a bulk batch: they say where the
-    // batch's content, such as part of an out-of-line value, belongs, and omit the content itself (format/batch.h).
+    // If true, only the stub of a bulk batch is read, which is its first kStubBytes (format/batch.h). A bulk batch
+    // carries content for a data blob, such as part of an out-of-line value. Its stub says where the content belongs.
     bool as_stub = false;
     uint32_t count = UINT32_MAX;  // Number of entries to return. Fewer than are stored if a truncation cut the batch.
 
@@ -32,8 +32,8 @@ struct ReadPlan {
 };
 
 // Plans a forward read of whole batches, starting with the batch that contains `from_index`. Takes only batches that
-// are stored before `durable_end`, and stops at `max_bytes`, but always takes the first batch. With `as_stubs`, only
-// the stub of each bulk batch is read.
+// are stored before `durable_end`. The read is limited to `max_bytes`, but its first batch is taken whatever its size.
+// With `as_stubs`, only the stub of each bulk batch is read.
 Result<ReadPlan> PlanFrom(const LogIndex& index, Position durable_end, uint64_t sublog, uint64_t from_index,
                           size_t max_bytes, bool as_stubs);
 // Like PlanFrom(), but plans backwards: the read ends with the batch that contains `last_index`, and includes as many

@@ -107,7 +107,8 @@ void Scrubber::Run() {
       continue;
     }
     // Pause so that reading stays within the configured rate. If the journal wrote a block during the pause, pause
-    // again to leave the disk to the appends. There are at most kMaxYields such extra pauses.
+    // again to leave the disk to the appends. There are at most kMaxYields such extra pauses. The length of the first
+    // pause depends only on the bytes of the batches, while the extra pauses also count the gaps between the batches.
     for (int yields = 0; yields <= kMaxYields; ++yields) {
       const uint64_t blocks = counters_.blocks;
       const size_t paid_for = yields == 0 ? bytes : disk_bytes_;

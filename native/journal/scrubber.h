@@ -31,7 +31,8 @@ class Scrubber {
   void Run();
   bool Wait(std::chrono::nanoseconds time);
 
-  // Maximum number of bytes per read, including the gaps between batches. Reads are short so as not to delay appends.
+  // Maximum number of bytes per read, including the gaps (padding) that lie between batches on the disk. Reads are
+  // short so as not to delay appends.
   static constexpr size_t kStepBytes = 256 << 10;
   // The scrubber pauses after each read. If the journal wrote during that pause, the scrubber yields by pausing again.
   // This is the maximum number of such extra pauses between two reads.

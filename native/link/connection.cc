@@ -38,7 +38,8 @@ void Connection::Receive() {
   if (tls_ == nullptr) return;
   const size_t waiting = outbox_.size();
   input_ = tls_->Decrypt(reader_.input());
-  // Decrypting can produce output, for example the answer to a TLS key update. The outbox's limit applies to that too.
+  // Decrypting can add bytes to the outbox, such as the answer to a TLS key update. Try to send them, and break the
+  // connection if they leave the outbox above its limit.
   if (outbox_.size() > waiting) Drain();
   if (outbox_.size() > waiting && outbox_.size() > options_.max_outbox_bytes) Break();
 }
@@ -114,7 +115,8 @@ size_t Connection::Transmit(std::span<const uint8_t> head, std::span<const uint8
   const ssize_t count = sendmsg(descriptor_, &message, MSG_DONTWAIT | MSG_NOSIGNAL);
   if (count >= 0) return static_cast<size_t>(count);
   if (WouldBlock()) return 0;
-  // Stop sending, so that no later frame follows the lost bytes and the peer sees the stream end.
+  // The bytes are lost, so no later frame may follow them. Shut down the sending side, which the peer sees as the end
+  // of the stream.
   if (!is_shut_.exchange(true)) shutdown(descriptor_, SHUT_WR);
   return head.size() + rest.size();
 }

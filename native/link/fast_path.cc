@@ -21,8 +21,8 @@ constexpr uint32_t kHasSession = 0x8000'0000;
 constexpr size_t kSessionHeaderBytes = 24;
 constexpr uint32_t kHasOutOfLineValue = 0x4000'0000;
 constexpr size_t kMaxEntryBytes = 1 << 20;
-// Maximum number of sync durations to keep for metrics. Report() clears the list, so the limit is reached only if
-// Report() is not called for a long time.
+// Maximum number of sync durations that are collected for metrics. Report() takes the collected durations away, so the
+// limit is reached only if Report() is not called for a long time.
 constexpr size_t kMaxSyncSamples = 1 << 14;
 
 uint64_t Load48(const uint8_t* from) { return Load<uint32_t>(from) | uint64_t{Load<uint16_t>(from + 4)} << 32; }
@@ -110,9 +110,9 @@ bool FastPath::IsContinuation(std::span<const uint8_t> frame) const {
   if (number_at(layout::kTerm) != state_.term) return false;
   if (!std::equal(state_.incarnation.begin(), state_.incarnation.end(), &frame[layout::kIncarnation])) return false;
   if (number_at(kPrevIndex) != state_.tail || number_at(kPrevTerm) != state_.term) return false;
-  // Each reply promises the leader a lease. After the grant, the core must honour the lease that ends last, but
-  // Report() tells it only about the last append. If all leases have the same length, the last append's lease is also
-  // the one that ends last. So an append that asks for a different length is left to the core.
+  // Each reply promises the leader a lease. When the grant has ended, the core must honour the lease that expires last,
+  // but Report() tells it only about the last append. That suffices as long as all leases have the same length, because
+  // the last append's lease then expires last. So an append that asks for a different length is left to the core.
   if (std::min<uint64_t>(Load<uint32_t>(&frame[kLease]), state_.max_lease_millis) != state_.lease_millis) return false;
   return number_at(kCommit) <= kMaxInteger && number_at(kRound) <= kMaxInteger && frame[kEcho] <= 1;
 }

@@ -28,22 +28,22 @@ namespace scriptorium {
 
 class FastPath {
  public:
-  // A record that was appended to the journal. Once it is durable, the log is durable up to index `tail`.
+  // A record that was appended to the journal. Once this record is durable, the log is durable up to index `tail`.
   struct Write {
     uint64_t write_sequence;
     uint64_t tail;
   };
-  // The core's state at the start of a grant. FastPath does not know the terms of single entries, and uses `term` for
-  // every index that it reports or saves. So the entry at `commit`, and all entries from `durable` on, must have that
-  // term and match the leader's log.
+  // The core's state at the start of a grant. FastPath does not know the term of each entry. Whenever it acknowledges
+  // an index or saves a commit index, it gives `term` as the term of that entry. So the entry at `commit`, and all
+  // entries from `durable` on, must really have that term, and must match the leader's log.
   struct Grant {
     uint64_t term;
-    std::array<uint8_t, 16> incarnation;  // Identifies the leader's process.
+    std::array<uint8_t, 16> incarnation;  // The random id of the leader's incarnation.
     uint64_t tail;                        // Last index of the log.
     uint64_t durable;                     // Last index that is durable.
     uint64_t acknowledged;                // Highest index that the scribe has reported to the leader as durable.
     uint64_t commit;
-    uint64_t round;                 // The leader's latest round number, which replies repeat to confirm reads.
+    uint64_t round;                 // The leader's newest ReadIndex round. Replies repeat it to confirm the leader.
     uint64_t fsync_micros;          // How long the last sync took. Replies report it to the leader.
     uint64_t lease_millis;          // Length of the lease that each reply promises to the leader.
     uint64_t max_lease_millis;      // The scribe shortens longer leases to this length.
@@ -58,7 +58,8 @@ class FastPath {
   };
   // The result of Report(): what has happened since its last call. Fields that Grant also has hold the current value.
   struct Progress {
-    std::vector<Write> writes;  // New records: the last one that is durable, and all that are not durable yet.
+    // The records appended since the last call. Of those that are already durable, only the last one is listed.
+    std::vector<Write> writes;
     uint64_t durable_write_sequence;
     uint64_t acknowledged;
     uint64_t commit;
@@ -89,7 +90,7 @@ class FastPath {
   // that continues the log with commands. Otherwise changes nothing and returns false: the core must handle the frame.
   bool Take(std::span<const uint8_t> frame, double now_millis);
   // Call this when all records up to `write_sequence` are durable. Acknowledges their entries to the leader.
-  // `fsync_micros` is how long the last block's write took.
+  // `fsync_micros` is how long the journal took to make its last block durable.
   void Durable(uint64_t write_sequence, uint64_t fsync_micros);
   // Returns the progress since the last call, so that the core can update its state.
   Progress Report(double now_millis);

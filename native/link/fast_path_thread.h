@@ -48,7 +48,8 @@ class FastPathThread final : private FastPath::Effects {
   FastPath::Progress Renew(double valid_millis, uint64_t headroom_bytes);
   // Ends the grant. After this returns, the thread neither appends nor replies.
   Revoked Revoke();
-  // Ends the thread. Close the journal first, because the kernel may cancel the writes of a thread that ends.
+  // Ends the thread. Close the journal first: this thread submits some of the journal's disk writes, and the kernel may
+  // cancel a write when the thread that submitted it ends.
   void Stop();
 
   // The journal's listener calls OnDurable() when records have become durable, and OnFailure() when the journal has

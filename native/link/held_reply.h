@@ -17,9 +17,9 @@ namespace scriptorium {
 
 class HeldReply {
  public:
-  // Holds `frame` back and returns true if it is a reply that has a higher durable index than the previous reply, and
-  // otherwise differs from it at most in the reported sync duration. For any other frame, returns false, and the caller
-  // must deliver the frame.
+  // Holds `frame` back and returns true if it is a reply that only reports a higher durable index. Its other fields
+  // must equal those of the previous reply, except for the sync duration. For any other frame, returns false, and the
+  // caller must deliver the frame.
   bool Hold(std::span<const uint8_t> frame, double now_millis) {
     using namespace layout::reply;
     const auto is_same = [&](size_t from, size_t to) { return std::equal(&frame[from], &frame[to], &last_[from]); };

@@ -11,8 +11,8 @@
 namespace scriptorium {
 namespace {
 
-// The most by which a block header's `durable_through` (the last block that was durable when this one was submitted)
-// can lag behind the block's own `sequence`. The value is 64 because the journal has at most 64 blocks in flight.
+// A block's header holds the block's number (`sequence`), and the number of the last block that was durable when this
+// one was submitted (`durable_through`). They differ by at most 64, because at most 64 blocks are in flight.
 constexpr uint64_t kMaxLag = 64;
 
 // Returns the checksum of two concatenated pieces of data, given the checksum of each and the length of the second.
@@ -31,8 +31,9 @@ uint32_t JoinCrc(uint32_t first, uint32_t second, size_t second_bytes) {
 }
 
 // Returns the content checksum that the block would have if the contents of all its batches were intact. For a damaged
-// batch, the checksum in the batch's header stands in for the content, and the batch's offset is added to `damaged`.
-// Returns nothing if the records cannot be decoded, or if their ordinals do not count up from `first_ordinal`.
+// batch, it uses the checksum from the batch's header in place of the content, and adds the offset to `damaged`.
+// Returns nothing if the records cannot be decoded, or if their ordinals (write sequence numbers) do not count up from
+// `first_ordinal`.
 std::optional<uint32_t> ContentCrc(std::span<const uint8_t> block, const BlockHeader& header, uint64_t first_ordinal,
                                    std::vector<uint32_t>* damaged) {
   uint32_t crc = 0;
@@ -78,7 +79,8 @@ Result<LaterBlocks> FindLaterBlocks(SegmentScanner& scanner, uint32_t offset, ui
 }
 
 // Rebuilds the lost header of a block from the block's records. The block begins at the start of `bytes`. `next_crc` is
-// the checksum of the lost header, taken from the next block. Returns nothing unless the rebuilt header matches it.
+// the checksum of the lost header, as the next block has stored it. Returns nothing if the rebuilt header has a
+// different checksum.
 std::optional<BlockHeader> RebuildHeader(std::span<const uint8_t> bytes, uint32_t next_crc,
                                          const ExpectedBlock& expected, uint32_t offset, const SegmentHeader& segment,
                                          const PriorContent& prior, std::vector<uint32_t>* damaged) {
@@ -173,8 +175,8 @@ Result<std::optional<VerifiedBlock>> VerifyBlock(SegmentScanner& scanner, uint32
   Result<LaterBlocks> later = FindLaterBlocks(scanner, offset, expected.sequence);
   if (!later.ok()) return later.status();
   const bool follows = successor && successor->sequence == expected.sequence + 1;
-  // `successor` is the first block of the next segment. If it is not the block right after this one, and no later block
-  // of this segment shows that this one was durable, then an earlier recovery dropped this block as torn.
+  // `successor` is the first block of the next segment. If its number does not follow this block's, and no later block
+  // of this segment shows that this block was durable, then an earlier recovery has dropped this block as torn.
   if (!later.value().durable && successor && !follows) return unverified;
   std::optional<BlockHeader> next = later.value().next;
   if (!next && follows) next = successor;
@@ -184,7 +186,8 @@ Result<std::optional<VerifiedBlock>> VerifyBlock(SegmentScanner& scanner, uint32
   // A segment is begun only when all earlier blocks are durable. The next segment exists, so this block was durable.
   if (follows && successor->previous_crc == header.header_crc) return verified;
   // Nothing shows that the block was durable. If some of its sectors were never written, it is torn and not damaged.
-  // A sector looks unwritten if it has the file's prior content. `same_sectors` counts those that do so by coincidence.
+  // A sector looks unwritten if it still has the file's prior content. But the block's own data may equal that content
+  // by coincidence. `same_sectors` is the number of such sectors, so only a higher count shows a torn block.
   if (prior.CountUnwritten(verified.value()->bytes, offset) > header.same_sectors) return unverified;
   return verified;
 }

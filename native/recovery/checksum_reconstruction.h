@@ -18,7 +18,7 @@
 
 namespace scriptorium {
 
-// A damaged block. Checksums show that all of its content is correct, except the contents of some batches.
+// A damaged block, of which checksums show that only the contents of some batches are wrong.
 struct VerifiedBlock {
   BlockHeader header;
   bool rebuilt = false;  // The header was lost on disk and rebuilt from the records.

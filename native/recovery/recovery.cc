@@ -17,8 +17,8 @@
 namespace scriptorium {
 namespace {
 
-// Read size for a segment's footer, which lists the segment's records. A segment of large batches has few records, so
-// its whole footer fits in one read.
+// Read size for a segment's footer, which lists the segment's records. This size is enough to get the whole footer in
+// one read if the segment has few records, as it does when its batches are large.
 constexpr size_t kFooterWindowBytes = 64 << 10;
 
 class Recovery {
@@ -363,7 +363,7 @@ Status Recovery::CheckTail() {
       return status;
     }
     // The next block goes to the next segment in three cases: this segment is full, its alignment is smaller than the
-    // disk needs, or it holds a torn write. The remains of that write could be mistaken for part of a new block.
+    // disk needs, or it holds a torn write, whose remains could be mistaken for part of a new block.
     const bool full = at == current_ && result_.report.blocks > 0 && !open_;
     if (!untouched || full || header.alignment < options_.alignment) {
       result_.report.torn = result_.report.torn || !untouched;
@@ -388,8 +388,9 @@ bool Recovery::HasArrived(size_t at, uint32_t offset) {
 // Returns true if another process has meanwhile written the block that follows the last valid one. An error from
 // CheckTail() then only means that the block was still being written when recovery first read it.
 //
-// Call this only after CheckTail() has failed. If CheckTail() saw evidence that the block was durable, the block's
-// write finished before this call. So if the block is still invalid now, it is really damaged.
+// Call this only after CheckTail() has failed, not before. CheckTail() may have seen a later block which says that the
+// expected block is durable. The expected block's write has then finished before this call, so if that block is still
+// invalid now, it is really damaged.
 bool Recovery::HasGrown() {
   for (size_t at = current_; at < segments_.size(); ++at) {
     if (HasArrived(at, at == current_ ? offset_ : segments_[at].header.blocks_begin())) return true;
@@ -462,8 +463,9 @@ Status Recovery::ClassifyInvalidBlock(SegmentScanner& scanner, const PriorConten
   }
   Result<std::span<const uint8_t>> block = scanner.View(offset, found.value().header.block_bytes);
   if (!block.ok()) return block.status();
-  // A sector that still has its old content counts as unwritten. But a complete block has `same_sectors` sectors whose
-  // new content happens to equal the old, so only a higher count shows that the write was interrupted.
+  // A sector that still has its old content counts as unwritten. But a sector's new content may happen to equal the
+  // old. The block's header gives the number of such sectors (`same_sectors`), so only a higher count shows that the
+  // write was interrupted.
   const bool unwritten_sectors = prior.CountUnwritten(block.value(), offset) > found.value().header.same_sectors;
   return found.value().kind == Found::Kind::kDamagedContent && unwritten_sectors ? Status() : uncertain;
 }

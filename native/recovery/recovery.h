@@ -12,10 +12,10 @@
 //
 // Invalid blocks. Each block says which earlier blocks were durable when it was written. Let s be the block that
 // recovery expects next. If s is missing or invalid, there are three cases (R29):
-//   torn       Some sectors of s still have their old content, and no later block says that s was durable. So a crash
-//              interrupted the write, and s was never acknowledged. Recovery drops s and the later blocks, which were
-//              being written at the same time. The journal continues in the next unused segment, so that dropped data
-//              cannot return to the log.
+//   torn       Some sectors of s still have the content that they had before s was written, and no later block says
+//              that s was durable. So a crash interrupted the write, and s was never acknowledged. Recovery drops s and
+//              the later blocks, which were being written at the same time. The journal continues in the next unused
+//              segment, so that dropped data cannot return to the log.
 //   corrupt    A later block says that s was durable, so the disk has lost or damaged s. If the checksums prove that
 //              only the contents of some batches are affected (checksum_reconstruction.h), recovery keeps s and marks
 //              those batches as damaged. Otherwise recovery refuses the directory, and reports the file and offset.
@@ -28,10 +28,10 @@
 // recovery reads only the footer, and skips the segment's blocks.
 //
 // Deleted segments. Compaction copies the entries that are still needed from old segments to the end of the journal,
-// and the old segments are then deleted. Recovery then starts from the base of the first remaining segment. A base is
-// the records at the start of a segment that repeat the state of every sublog. It says which entries the logs had at
-// that time, but does not hold their content. So each of these entries must have a copy in a later block, or be dropped
-// by a later truncation. Otherwise a batch is lost, and recovery refuses the directory.
+// so that the old segments can be deleted. To make up for deleted segments, a segment begins with a "base": records
+// that repeat the state of every sublog. Recovery starts from the base of the first remaining segment. A base says
+// which entries the logs had when it was written, but does not hold their content. So each of these entries must have a
+// copy in a later block, or be dropped by a later truncation. Otherwise recovery refuses the directory.
 //
 // The newest segment. If this segment is missing, empty or an outdated copy, the remaining data looks like a complete
 // log. The superblock (format/superblock.h) reveals the loss, because it names a durable block that is not there.
@@ -65,7 +65,7 @@ struct RecoveryReport {
   uint64_t torn_bytes = 0;      // Bytes from the end of the last valid block to the last byte written.
   uint64_t dropped_blocks = 0;  // Number of blocks that were dropped because an earlier block is invalid.
   bool sealed = false;  // True if the last block has only seal, base or footer records, so losing it loses no data.
-  uint64_t damaged_blocks = 0;      // Number of damaged blocks that were kept, as checksums show which data is intact.
+  uint64_t damaged_blocks = 0;      // Number of damaged blocks that were kept; checksums show which parts are intact.
   uint64_t rebuilt_blocks = 0;      // Number of damaged blocks whose lost header was rebuilt from their records.
   uint64_t header_copies_used = 0;  // A segment has two identical headers. Counts the segments that needed the second.
   uint64_t footers = 0;             // Number of segments of which only the footer was read.
@@ -81,8 +81,8 @@ struct RecoveryOptions {
   uint32_t alignment = 4096;  // The alignment in bytes that the disk needs for direct I/O.
   bool make_durable = true;   // Sync the files at the end.
   bool use_footers = true;    // Read only the footer of a full segment. If false, every block is read and checked.
-  // Set this if another process may be writing to the journal. Recovery then reads an invalid block once more before it
-  // reports damage, because the block may just have been in the middle of its write.
+  // Set this if another process may be writing to the journal. A block may then look invalid only because its write is
+  // under way. So before recovery reports damage, it checks whether the block has been completed in the meantime.
   bool beside_writer = false;
   // If set, recovery ignores all data after this position. This shows what would remain if that data were removed
   // (offline_repair.h).

@@ -34,7 +34,8 @@ Result<OpenedSegment> SegmentSet::Open(uint64_t number) const {
   if (!file.ok()) return file.status();
   Result<uint64_t> size = file.value()->Size();
   if (!size.ok()) return size.status();
-  // An empty newest file counts as a segment that was not yet created.
+  // If the newest file is empty, return a null `file`. Recovery treats that segment as not yet created. Segment 1 is
+  // an exception: if it is empty, the next check reports corruption.
   if (size.value() == 0 && number == numbers_.back() && number > 1) return OpenedSegment();
   if (size.value() < kMinSegmentBytes) {
     return Status::At(Code::kCorrupt, path, size.value(), "the file ends here, and is too short to be a segment");

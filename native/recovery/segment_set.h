@@ -17,7 +17,7 @@ namespace scriptorium {
 struct OpenedSegment {
   SegmentHeader header;
   std::unique_ptr<File> file;
-  bool from_copy = false;  // True if the first copy of the header was damaged, so that the second was used.
+  bool from_copy = false;  // A segment stores its header twice. True if the first was damaged and the second was used.
 };
 
 class SegmentSet {

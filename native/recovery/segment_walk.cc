@@ -29,8 +29,8 @@ Status SegmentWalk::Take(const Record& record, Position block, LogIndex* index) 
   return Status();
 }
 
-// Checks one of the base records with which the segment begins. The first one gives the number of sublogs, and each of
-// the others repeats the state of one sublog. They must agree with `index`, which was built from the earlier segments.
+// Checks one of the base records with which the segment begins. The first base record gives the number of sublogs. Each
+// further one repeats the state of one sublog. All must agree with `index`, which was built from the earlier segments.
 Status SegmentWalk::TakeBase(const Record& record, LogIndex* index) {
   if (record.type != RecordType::kBase) return Status(Code::kCorrupt, "the base records of the segment are incomplete");
   if (base_ == Base::kNone) {

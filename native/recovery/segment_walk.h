@@ -1,4 +1,5 @@
-// Recovery passes the records of one segment to a SegmentWalk, which checks them and applies them to the log index.
+// Recovery passes the records of one segment to a SegmentWalk, which checks them and applies them to the journal's
+// in-memory index (LogIndex).
 //
 // A valid segment has three parts, in this order. First comes the base: records that repeat the state of all sublogs,
 // and that must agree with the earlier segments (format/base_record.h). Ordinary records follow. A full segment ends
@@ -18,6 +19,8 @@ namespace scriptorium {
 
 class SegmentWalk {
  public:
+  // `next_sequence` is the number of the segment's first block, and `next_ordinal` is the number of its first record.
+  // `previous_crc` is the header checksum of the last block in the previous segment.
   SegmentWalk(const SegmentHeader& header, uint64_t next_sequence, uint64_t next_ordinal, uint32_t previous_crc)
       : header_(header), progress_{next_sequence, next_ordinal, previous_crc, {}} {}
 
@@ -57,8 +60,8 @@ class SegmentWalk {
 class SegmentScanner;
 
 // Loads the base of a segment into an empty index, so that recovery can start at that segment after older segments were
-// deleted. The result says where the numbering of blocks (`first_sequence`) and of records (`first_ordinal`) stands at
-// the start of the segment. Returns nothing if the base is incomplete or invalid.
+// deleted. The result holds the numbers of the segment's first block (`first_sequence`) and of its first record
+// (`first_ordinal`). Returns nothing if the base is incomplete or invalid.
 Result<std::optional<SegmentProgress>> AdoptBase(SegmentScanner& scanner, LogIndex* index);
 
 }  // namespace scriptorium

@@ -9,7 +9,7 @@
 namespace scriptorium {
 namespace {
 
-// Returns all readable segment headers. Skips unreadable ones: the check of the whole journal reports them later.
+// Returns all readable segment headers. Skips unreadable ones, which the recovery in InspectDirectory() reports.
 std::vector<SegmentHeader> ReadableSegments(FileSystem& files, const std::string& directory, const Identity& identity) {
   std::vector<SegmentHeader> segments;
   Result<std::vector<std::string>> names = files.List(directory);
@@ -86,9 +86,9 @@ Inspection InspectDirectory(FileSystem& files, const std::string& directory, siz
   };
   Result<Recovered> recovered = Recover(files, directory, identity, options, &inspection.report);
   inspection.blocks.assign(newest.begin(), newest.end());
-  // The recovery above read every block, and fails at a corrupt one. A scribe that opens the journal reads only the
-  // footer of each full segment, so it may still succeed. Recover again in the scribe's way. If that succeeds, read
-  // every batch to find the damaged ones.
+  // The recovery above reads every block, so it fails at any corrupt block. A scribe may still be able to open this
+  // journal, because of each full segment it reads only the footer. So recover again, using the footers as a scribe
+  // does. If that succeeds, read every batch to find the damaged ones.
   if (recovered.status().code() == Code::kCorrupt) {
     options.use_footers = true;
     options.on_block = nullptr;

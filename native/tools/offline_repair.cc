@@ -32,8 +32,8 @@ Result<std::vector<uint64_t>> FindDamagedHeaders(FileSystem& files, const std::s
   return numbers;
 }
 
-// Plans a cut, which removes all data from the point at which recovery has stopped. Returns nothing if the journal
-// opens without a cut, if no block would remain, or if the journal would not open after the cut either.
+// Plans a cut, which removes all data after the point at which recovery fails. Returns nothing if the journal opens
+// without a cut, if no block would remain, or if the journal would not open after the cut either.
 Result<std::optional<Cut>> PlanCut(FileSystem& files, const std::string& directory, const Identity& identity,
                                    const Volume& volume) {
   const std::optional<Cut> none;
@@ -202,7 +202,8 @@ Status Repairer::CutAt(const Cut& cut, const Identity& identity) {
     if (Status status = EndSegmentAt(cut.at, identity); !status.ok()) return status;
   }
   // The superblock may still name a removed block as durable, and recovery would report that block as lost. Make the
-  // superblock name the new last block. The superblock has two slots and each call overwrites one, so write it twice.
+  // superblock name the new last block. Each call overwrites only one of the superblock's two slots, so write it twice.
+  // Otherwise, if the new slot were damaged later, recovery would fall back to the slot with the old block number.
   Status status = WriteSuperblock(files_, directory_, identity, cut.last_sequence);
   return status.ok() ? WriteSuperblock(files_, directory_, identity, cut.last_sequence) : status;
 }

@@ -36,8 +36,9 @@ bool HasTimedOut(Clock::time_point start, uint64_t millis) {
 struct Scratch {
   File& file;
   uint32_t alignment;
-  // Number of bytes that Fill() has written. Measurements only overwrite this range, which is faster than writing to
-  // new space. The journal's small blocks usually overwrite too: they land on zeros written in advance (zero_filler.h).
+  // Number of bytes that Fill() has written. Measurements stay within this range, so they always overwrite, which is
+  // faster than writing to new space. This is realistic, because the journal's small blocks usually overwrite too:
+  // they land on zeros written in advance (zero_filler.h).
   uint64_t filled = 0;
 };
 

@@ -1,5 +1,6 @@
 // Measures the latency and throughput of durable writes, so that an operator can assess a disk before using it. Each
-// combination of write mode, queue depth and write size is measured on a scratch file, which is filled beforehand.
+// combination of write mode, queue depth and write size is measured on a scratch file. The file is filled beforehand,
+// so that the measurements overwrite old data, as the journal's small writes usually do.
 #ifndef SCRIPTORIUM_PROBE_DISK_H_
 #define SCRIPTORIUM_PROBE_DISK_H_
 

@@ -1,4 +1,8 @@
 // Implements BlockStream (block_stream.h): decides whether a record fits, and places it in a block and a segment.
+//
+// Two areas at the end of a segment are kept free. The very last bytes are always kept for finishing the segment: see
+// SpaceToFinish(). The bytes before them are the segment's reserve. Until the next segment has its disk space, the
+// reserve is kept for small records, so that a journal on a full disk can still store votes and truncations.
 #include "write/block_stream.h"
 
 #include <algorithm>
@@ -12,8 +16,8 @@ namespace {
 
 size_t BlockBytesFor(size_t payload_bytes) { return kBlockHeaderBytes + RecordBytes(payload_bytes); }
 
-// Returns the bytes needed to finish a segment, which are its footer and its sector checksums, if `records` more
-// records are added first. `payload_bytes` is how much of their payloads the footer must copy.
+// Returns the bytes needed to finish a segment, which means to write its footer and its sector checksums. The result
+// allows for `records` more records. `payload_bytes` is how much of their payloads the footer must copy.
 uint64_t SpaceToFinish(const FooterBuilder& footer, size_t records, size_t payload_bytes, const Geometry& geometry) {
   return footer.SpaceWith(records, payload_bytes, geometry.alignment) +
          SectorSumsBytes(geometry.end, geometry.alignment);
@@ -21,8 +25,8 @@ uint64_t SpaceToFinish(const FooterBuilder& footer, size_t records, size_t paylo
 
 uint64_t SealBytes(const Geometry& geometry) { return RoundUp(BlockBytesFor(0), geometry.alignment); }
 
-// Returns the bytes that must stay free after the record `wanted`, so that the segment can always be finished. This is
-// not the "segment's reserve" for small records (block_stream.h), which comes on top. See BatchReserve() for that.
+// Returns the bytes that must stay free after the record `wanted`, so that the segment can always be finished. Despite
+// the function's name, this does not include the segment's reserve, whose size BatchReserve() returns.
 uint64_t Reserve(const FooterBuilder& footer, const Footprint& wanted, const Geometry& geometry) {
   // The journal appends a seal, which is an empty record, when it becomes idle. All other records leave room for it.
   if (wanted.type == RecordType::kSeal) return SpaceToFinish(footer, 1, 0, geometry);
@@ -31,10 +35,10 @@ uint64_t Reserve(const FooterBuilder& footer, const Footprint& wanted, const Geo
 
 }  // namespace
 
-// Computes the footprint of a group of records. Its `type` decides whether the group may use the segment's reserve: the
-// last bytes of a segment, which let a journal on a full disk still drop entries. Only a group with a truncation and no
-// batch may use them. Any other group gets the type kBatch, even if it has no batch. Otherwise, repeated writes of a
-// sublog's metadata (kValue) could use up the reserve and leave no room for a truncation.
+// Computes the footprint of a group of records. The footprint's `type` decides whether the group may use the segment's
+// reserve. Only a group with a truncation and no batch may do so. Any other group gets the type kBatch, which keeps it
+// out of the reserve. That includes groups without a batch: otherwise, repeated writes of a sublog's metadata (kValue)
+// could use up the reserve and leave no room for a truncation.
 Footprint::Footprint(std::span<const NewRecord> records) : Footprint(RecordType::kBatch, 0) {
   for (const NewRecord& record : records) {
     payload_bytes += RecordBytes(record.payload.size());
@@ -92,7 +96,8 @@ Status BlockStream::AdmitBatches(size_t batches, size_t record_bytes) {
                           SpaceToFinish(segment_.footer, batches + 1, 0, geometry_) + SealBytes(geometry_);
   const uint64_t from = open_->position().offset + (open_->empty() ? 0 : open_->block_bytes());
   if (begun_ && from + needed + static_cast<uint64_t>(BatchReserve()) <= geometry_.end) return Status();
-  // Assume that only half of each new segment is used: a batch that does not fit at a segment's end starts the next.
+  // The batches may need new segments. To count them, assume that each is only half used, because a batch that does
+  // not fit leaves the rest of its segment empty.
   const Geometry fresh = segments_.GeometryOf(Next());
   return segments_.SpaceFor(Next() + needed / ((fresh.end - fresh.begin) / 2));
 }
@@ -168,7 +173,8 @@ uint64_t BlockStream::SpaceForMoves() {
   return static_cast<uint64_t>(std::max<int64_t>(free_space, 0));
 }
 
-// Returns the bytes left in the segment after a new record and the footer. Negative if the record does not fit.
+// Returns the bytes that would be left in the segment after the record `wanted`, not counting the room for finishing
+// the segment. Negative if the record does not fit.
 int64_t BlockStream::SpaceAfter(const Footprint& wanted) const {
   const size_t payload_bytes = wanted.payload_bytes;
   uint64_t end = open_->position().offset;

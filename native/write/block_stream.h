@@ -1,5 +1,5 @@
-// Arranges journal records in blocks, and blocks in segment files. GroupCommit then writes the blocks to disk. Each
-// block has its place on disk from the start, so the position of an appended record is known at once. Not thread-safe:
+// Arranges journal records in blocks, and blocks in segment files. GroupCommit then writes the blocks to disk. A block
+// gets its position on disk when it is opened, so the position of an appended record is known at once. Not thread-safe:
 // callers must hold a lock.
 //
 // Each segment can be read on its own. It begins with base records, which hold the state of all sublogs, and ends with
@@ -85,7 +85,8 @@ class BlockStream {
   uint64_t SpaceForMoves();
   // Returns the size of the current segment's base records, or 0 if they were written before the journal was opened.
   size_t base_bytes() const { return base_bytes_; }
-  // True if one large batch would reach into the reserve of the current segment.
+  // True if a large batch would reach into the reserve of the current segment. "Large" means kMaxBatchBytes, or a
+  // quarter of the segment if that is less.
   bool NearEnd() const;
   // Appends records to one block, and returns the number and position of the last record. The caller must first check
   // with Admit() that there is room.
@@ -115,7 +116,8 @@ class BlockStream {
   void Recycle(Block block);
   // Discards the full blocks that wait to be written. Only a journal that has failed calls this.
   void Clear();
-  // Returns a segment's trailer if block number `sequence` is that segment's last block. The caller adds the checksums.
+  // Returns a segment's trailer if block number `sequence` is that segment's last block. The caller must still fill in
+  // the trailer's nonce and checksums.
   std::optional<Trailer> TakeTrailer(uint64_t sequence);
 
  private:
@@ -148,7 +150,7 @@ class BlockStream {
   bool begun_;
   bool segment_exists_ = false;  // True once the file of the current segment is known to exist.
   SegmentProgress segment_;
-  std::deque<Trailer> trailers_;  // Trailers (summaries of full segments) that are not written yet, oldest first.
+  std::deque<Trailer> trailers_;  // Trailers of full segments that wait for TakeTrailer(), oldest first.
 };
 
 }  // namespace scriptorium

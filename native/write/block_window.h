@@ -1,8 +1,9 @@
-// Keeps the newest durable blocks in memory, so that followers near the end of the log need no disk reads. Thread-safe.
+// BlockWindow is a cache of the newest durable blocks, so that followers near the end of the log need no disk reads. It
+// holds at most `max_bytes`, and is thread-safe.
 //
-// Keeping a block has a cost: its buffer cannot be reused immediately, so new blocks are built in memory that is not in
-// the processor's cache. The window therefore stops keeping blocks when `max_bytes` have been written without any read.
-// It starts again at the next read.
+// Caching a block has a cost: its buffer cannot be reused immediately, so new blocks are built in memory that is not in
+// the processor's cache. The window therefore stops taking blocks once `max_bytes` have been written since the last
+// call of Copy(). It starts again at the next call.
 #ifndef SCRIPTORIUM_BLOCK_WINDOW_H_
 #define SCRIPTORIUM_BLOCK_WINDOW_H_
 

@@ -1,7 +1,7 @@
 // Implements GroupCommit. group_commit.h explains its threads, its ordering rules and how it handles failures.
 //
 // A block is first "waiting": it is in memory, in `stream_`. It is "in flight" from the start of its write until it is
-// acknowledged. The "pending bytes" are the records in both kinds of block, so all records that are not durable yet.
+// acknowledged. The "pending bytes" are the total size of the records that are not durable yet, in both kinds of block.
 // A batch is "promised" if AdmitAll() has guaranteed that it will not be refused for lack of space or memory.
 #include "write/group_commit.h"
 
@@ -83,8 +83,10 @@ Result<GroupCommit::Appended> GroupCommit::Append(std::span<const NewRecord> rec
       releases_.emplace_back(appended.write_sequence, lowest_needed);
     }
     if (type == RecordType::kMovedBatch) last_move_ = appended.write_sequence;
-    // A sleeping background thread must be woken in two cases. With kThread, it has to write this record. After a seal,
-    // it sleeps without a timeout (see IdleFor()), and now has to start the timer for the next seal.
+    // A sleeping background thread must be woken in two cases:
+    // - With DrivenBy::kThread, it has to write this record.
+    // - If the previous record was a seal, the thread sleeps without a timeout (see IdleFor()). It now has to start the
+    //   timer for the next seal.
     wake = thread_waits_ && (sealed_ || options_.driven_by == DrivenBy::kThread);
     if (wake) thread_waits_ = false;
     sealed_ = false;
@@ -106,7 +108,8 @@ Status GroupCommit::Admit(const Footprint& wanted, bool promised) {
   return status.ok() ? stream_.Admit(wanted, promised) : status;
 }
 
-// Returns an error if no record at all can be accepted: the journal has failed, is closing or lacks disk space.
+// Returns an error if the journal has failed or is closing. Unless the record is `promised`, also returns an error
+// while the disk is full.
 Status GroupCommit::AdmitAny(bool promised) const {
   if (!failure_.ok()) return failure_;
   if (closing_) return Status(Code::kClosed, "the journal was closed");
@@ -142,8 +145,8 @@ bool GroupCommit::NearEnd() const {
   return stream_.NearEnd();
 }
 
-// Appends a seal, an empty record which shows that earlier blocks were durable. The seal is left out if it would be the
-// first record of a segment.
+// Appends a seal, an empty record which shows that earlier blocks were durable. The seal is left out if the current
+// segment has no records yet, or if its file does not exist yet.
 void GroupCommit::AppendSeal() {
   SCRIPTORIUM_ASSERT(!sealed_, "a seal never follows a seal");
   sealed_ = true;
@@ -190,8 +193,8 @@ bool GroupCommit::TakeNext(InFlight* next) {
     if (!failure_.ok() || stream_.empty()) return false;
     segment = stream_.front_segment();
   }
-  // The oldest waiting block cannot change while mutex_ is unlocked: removing it also needs disk_mutex_, which this
-  // thread holds.
+  // While mutex_ is unlocked, the oldest waiting block stays the same, so `segment` stays valid. No other thread can
+  // remove that block, because removing it needs disk_mutex_, which this thread holds.
   if (!EnterSegment(segment)) return false;
   std::unique_lock lock(mutex_);
   // The batching policy may delay a block that is not full, so that the block "lingers" and collects more records.
@@ -207,7 +210,8 @@ bool GroupCommit::TakeNext(InFlight* next) {
     }
   }
   lingering_since_.reset();
-  // If a background thread is writing zeros where this block belongs (zero_filler.h), wait until that write has ended.
+  // A background thread may be writing zeros where this block belongs (zero_filler.h). The block must then wait until
+  // that write has ended. With DrivenBy::kCaller, return instead of blocking: OnPrepared() will ask for a new Drive().
   while (!zeros_.Reserve(stream_.front_end())) {
     if (options_.driven_by == DrivenBy::kCaller && !closing_) return false;
     lock.unlock();

@@ -4,7 +4,7 @@
 // GroupCommit, which uses the other files of this folder:
 //   block_stream.h   lays out records in blocks, and blocks in segment files
 //   segment_store.h  creates, reuses and deletes segment files in the background
-//   space.h          remembers a full disk, and when to try again
+//   space.h          remembers that the disk is full, and when to retry
 //   zero_filler.h    writes zeros ahead of the log, which makes small writes faster
 //   block_window.h   keeps the newest blocks in memory for reads
 //   batching.h       can delay a block to collect more records
@@ -37,7 +37,7 @@
 //   - Writing to an existing segment, because a copy-on-write file system needs new space for every write. After such a
 //     failure, each sector of the blocks in flight has either its old or its new content. So it is safe to write all
 //     these blocks again, with the same bytes to the same places. Until that succeeds, no record is acknowledged and
-//     new records are refused. The exception is a batch for which AdmitAll() has already promised room.
+//     new records are refused. Only batches for which the caller has already obtained room with AdmitAll() are taken.
 #ifndef SCRIPTORIUM_GROUP_COMMIT_H_
 #define SCRIPTORIUM_GROUP_COMMIT_H_
 
@@ -89,7 +89,7 @@ class JournalListener {
 enum class DrivenBy : uint8_t {
   kThread,  // A background thread of the journal.
   kCaller,  // The journal's user, by calling Drive(). A background thread handles only timers.
-  kNobody,  // The journal's user, and there is no background thread. For formatting and for deterministic tests.
+  kNobody,  // Like kCaller, but without any background thread. For formatting and for deterministic tests.
 };
 
 class GroupCommit {
@@ -150,7 +150,8 @@ class GroupCommit {
     const std::lock_guard lock(mutex_);
     return stream_.base_bytes();
   }
-  // Begins a segment. Its first block holds the state of all sublogs, and says that all earlier blocks are durable.
+  // Begins a new segment. Its first block holds the state of all sublogs, and proves to recovery that all earlier
+  // blocks are durable.
   void BeginSegment();
   // Submits waiting blocks and handles completed writes. Returns false if there was nothing to do. With kThread, only
   // the background thread may call this.
@@ -235,17 +236,18 @@ class GroupCommit {
   bool waits_for_segment_ = false;  // True while the next block waits for its segment file.
   bool thread_waits_ = false;       // True while the background thread sleeps on `work_`.
   Space space_;                     // Tracks whether the disk is too full for blocks, and when to retry them.
-  bool writing_again_ = false;      // True while blocks are written again because the disk was full.
+  bool writing_again_ = false;      // True while one retry of the blocks that found the disk full is under way.
   std::atomic<bool> closing_{false};
   bool sealed_;                 // True if no record was appended since the last seal.
   uint64_t seal_sequence_ = 0;  // Sequence number of the block that holds the last seal.
-  // A release record is a journal record that allows old segments to be freed, once it is durable. This has a pair for
-  // each release record that is not durable yet: the record's write sequence number, and the lowest segment to keep.
+  // The release records that are not durable yet. A release record allows old segments to be freed once it is durable.
+  // Each pair holds the record's write sequence number and the lowest segment that must be kept.
   std::deque<std::pair<uint64_t, uint64_t>> releases_;
   // Write sequence number of the last batch that compaction has copied out of an old segment; 0 once it is durable.
   uint64_t last_move_ = 0;
   Status failure_;
-  // Start and end of the time for which the batching policy delays the open block. Without a delay, the start is empty.
+  // When the batching policy began to delay the open block, and when that delay ends. `lingering_since_` is empty if
+  // the block is not being delayed.
   std::optional<std::chrono::steady_clock::time_point> lingering_since_;
   std::chrono::steady_clock::time_point linger_until_;
 
@@ -256,7 +258,8 @@ class GroupCommit {
   uint32_t depth_;
   std::vector<Completion> completions_;
   SegmentStore::Writable segment_;
-  // Checksums of the sectors of the current segment. Null if the segment was begun before the journal was opened.
+  // Checksums of the sectors written to the current segment, which are needed when its file is reused (sector_sums.h).
+  // Null if the segment was begun before the journal was opened.
   std::unique_ptr<SectorSums> sums_;
   uint64_t durable_sequence_;      // All blocks up to this sequence number are durable.
   uint32_t previous_crc_;          // Header checksum of the last submitted block.
@@ -265,8 +268,8 @@ class GroupCommit {
   std::atomic<uint64_t> begun_sequence_{0};
   bool failed_ = false;
   bool may_sleep_ = false;  // True if Drive() may wait briefly for the next write to complete (see its `is_idle`).
-  bool is_short_ = false;   // True while blocks must be written again because the disk was full.
-  Status shortage_;         // Last NO_SPACE error of the blocks in flight; OK if there is none.
+  bool is_short_ = false;   // True from a write that found the disk full until a retry of all blocks in flight works.
+  Status shortage_;         // The NO_SPACE error of the current attempt to write the blocks in flight; OK if none.
   std::atomic<size_t> in_flight_count_{0};
 
   ZeroFiller zeros_;

@@ -1,4 +1,6 @@
-// Implements SegmentStore (segment_store.h). Work() lists the jobs of its background thread, most urgent first.
+// Implements SegmentStore. segment_store.h explains released segments, and the two steps in which a segment is made:
+// Reserve() finds a file with enough disk space and adds it to `reserved_`, and Make() turns that file into a segment.
+// For the jobs of the background thread, most urgent first, see Work().
 //
 // A "shortage" is a lack of disk space, file descriptors or memory, which may end by itself. Status::is_short() says
 // whether an error is a shortage, and `space_` remembers the current one. The "writer" is GroupCommit.
@@ -75,8 +77,8 @@ Status SegmentStore::SpaceFor(uint64_t number) {
   std::unique_lock lock(mutex_);
   for (;;) {
     const uint64_t newest = headers_.rbegin()->first;
-    // The files in `reserved_` normally count as space for the next segments. They do not count during a shortage that
-    // made the last Make() fail, because that call had a reserved file too.
+    // Each file in `reserved_` normally guarantees room for one more segment. But if the last Make() hit a shortage
+    // although it had a reserved file, a reservation guarantees nothing until that shortage ends.
     const bool is_reliable = !reservation_failed_ || !space_.is_short();
     if (number <= newest + (is_reliable ? reserved_.size() : 0)) return Status();
     // During a shortage, the background thread or the writer retries periodically. Report the shortage without waiting.
@@ -361,7 +363,7 @@ Status SegmentStore::Prepare(std::unique_lock<std::mutex>& lock, uint64_t number
   preparing_ = true;
   tried_ = std::max(tried_, number);
   Status status = Make(lock, number);
-  // A free segment may be unreadable. Then try another file.
+  // The error may come from an unreadable free segment. Make() has deleted such a file, so a second call uses another.
   if (!status.ok() && !status.is_short() && !stopped_) status = Make(lock, number);
   preparing_ = false;
   Notify();

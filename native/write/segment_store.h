@@ -7,13 +7,14 @@
 // crash could bring back the old name with new content.
 //
 // A segment is made in two steps:
-// 1. The store reserves disk space, by picking a free segment or creating one. This is quick, and shows whether the
-//    disk is full.
+// 1. The store reserves disk space: it picks a free segment, or creates a new file as a free segment. This is quick,
+//    and shows whether the disk is full.
 // 2. The background thread writes the file's headers, which needs no more space.
 //
-// The last bytes of the current segment are left free for votes, in case the disk is full (block_stream.h). A batch may
-// use them only after step 1 is done for the next segment, because a vote then has room there. If the background thread
-// has not done that step by then, the thread that appends the batch does it.
+// Step 1 also matters for votes, which must be stored even when the disk is full. The last bytes of the current segment
+// are kept for them (the segment's reserve, see block_stream.h). A batch may use those bytes only after step 1 is done
+// for the next segment, because votes can then go to that next segment. If a batch needs the bytes before the
+// background thread has done step 1, the thread that appends the batch does the step itself.
 #ifndef SCRIPTORIUM_SEGMENT_STORE_H_
 #define SCRIPTORIUM_SEGMENT_STORE_H_
 
@@ -64,7 +65,8 @@ class SegmentStore {
   ~SegmentStore();
   Status Start();
 
-  // Returns the size in bytes that segment `number` has or will have. The first few segments may be smaller.
+  // Returns the size in bytes that segment `number` has or will have. That is `Options::segment_bytes`, except that a
+  // journal's first few segments may be smaller.
   uint64_t SizeOf(uint64_t number) const;
   // Returns the block range of a segment, which need not exist yet.
   Geometry GeometryOf(uint64_t number) const;
@@ -75,7 +77,8 @@ class SegmentStore {
   // the callback set by OnSpace() is called, possibly on another thread.
   Status space() const;
   void OnSpace(std::function<void()> callback);
-  // Like space(), but returns OK if segment `number` exists and the last attempt to open it did not fail.
+  // Returns OK if segment `number` exists, unless the last attempt to open it ran out of descriptors or memory. In all
+  // other cases, returns the same as space().
   Status SpaceToOpen(uint64_t number) const;
   // True if a segment with a lower number than `number` exists.
   bool AnyBelow(uint64_t number) const;
@@ -156,8 +159,9 @@ class SegmentStore {
   const std::map<uint64_t, uint64_t> small_sizes_;  // Sizes of existing and future small segments, by their numbers.
   mutable std::mutex mutex_;
   std::condition_variable changed_;
-  std::map<uint64_t, SegmentHeader> headers_;  // Existing segments by number. A released one may have a blank header.
-  std::optional<MadeSegment> made_;            // A new segment that the writer has not opened yet.
+  // The existing segments, by number. The header of a released segment may be a default-constructed placeholder.
+  std::map<uint64_t, SegmentHeader> headers_;
+  std::optional<MadeSegment> made_;                                 // A new segment that the writer has not opened yet.
   std::deque<std::pair<uint64_t, std::shared_ptr<File>>> reading_;  // Files that are open for reads, oldest first.
   uint64_t wanted_ = 0;  // Highest segment number that the store was asked to make.
   uint64_t tried_ = 0;   // Highest segment number that the store has tried to make.

@@ -38,8 +38,8 @@ Status CheckSynced(const Volume& volume, WriteMode mode) {
 
 Result<ChosenQueue> ChooseQueue(FileSystem& files, const std::string& directory, const Volume& volume,
                                 std::optional<WriteMode> wanted, uint32_t depth) {
-  // Use a write followed by fdatasync if it is wanted, or by default if the volume is not fit for the other modes. That
-  // mode works everywhere and needs no test write, so it is available even on a full disk.
+  // kSync (a write followed by fdatasync) is the default on a volume that lacks O_DIRECT or synchronous writes. It
+  // works everywhere and needs no test write, so it is available even on a full disk.
   const bool fit = volume.direct && volume.syncs_writes;
   if (wanted == WriteMode::kSync || (!wanted && !fit)) return Make(files, WriteMode::kSync, depth);
   if (wanted) {
@@ -59,8 +59,8 @@ Result<ChosenQueue> ChooseQueue(FileSystem& files, const std::string& directory,
         chosen.ok() ? Try(*chosen.value().queue, *scratch.value(), volume.alignment) : chosen.status();
     // A "disk full" error also shows that the mode works, because the kernel checks the mode before the free space.
     if (status.ok() || (chosen.ok() && status.code() == Code::kNoSpace)) return chosen;
-    // A lack of resources normally ends the search. The exception is a ring that was created but lacks memory for its
-    // requests: the next mode needs no such memory, so it may still work.
+    // Running out of descriptors or memory normally ends the search. The exception is an io_uring that was created, but
+    // lacked memory for the test write. The next mode needs no such memory, so it may still work.
     const bool tries_next = !wanted && mode == WriteMode::kRing && chosen.ok();
     if (status.code() == Code::kExhausted && !tries_next) return status;
     if (!wanted) continue;

@@ -1,5 +1,6 @@
-// Chooses how a journal makes its blocks durable: with io_uring, with a synchronous write, or with a write followed by
-// fdatasync. It takes the first of these that is known to sync on the directory's file system and passes a test write.
+// Chooses how a journal makes its blocks durable. The write modes are, in order of preference: a synchronous write
+// through io_uring, an ordinary synchronous write, and a write followed by fdatasync. The first two are chosen only if
+// synchronous writes are known to be durable on the directory's file system, and if a test write succeeds.
 #ifndef SCRIPTORIUM_WRITE_MODE_H_
 #define SCRIPTORIUM_WRITE_MODE_H_
 
@@ -21,12 +22,13 @@ struct ChosenQueue {
   uint32_t depth = 1;  // Maximum number of concurrent writes.
 };
 
-// Returns BAD_OPTION unless writes in `mode` are known to be synced on this file system. A test write cannot replace
-// this check: on FUSE, for example, the write may succeed without being synced.
+// Returns BAD_OPTION unless writes in `mode` are known to be as durable as this file system can make them. A test write
+// cannot replace this check: on FUSE, for example, a synchronous write may succeed without being synced.
 Status CheckSynced(const Volume& volume, WriteMode mode);
 
 // Creates the queue for the write mode `wanted`, or for the best mode if `wanted` is empty. Returns BAD_OPTION if
-// `directory` does not support `wanted`.
+// `directory` does not support `wanted`. `depth` is the number of concurrent writes with io_uring. The other modes make
+// one write at a time.
 Result<ChosenQueue> ChooseQueue(FileSystem& files, const std::string& directory, const Volume& volume,
                                 std::optional<WriteMode> wanted, uint32_t depth);
 

@@ -1,5 +1,7 @@
 // Implements ZeroFiller, which writes zeros ahead of the journal's blocks to make their syncs cheaper (zero_filler.h).
-// A "hole" is a part of a segment file that has never been written. A "piece" is one write of zeros into a hole.
+//
+// A "hole" is a part of a segment file that has never been written. A "piece" is one write of zeros into a hole. Zeros
+// pay off only for small blocks, so small blocks add to a budget, which a background thread spends on the next piece.
 #include "write/zero_filler.h"
 
 #include <algorithm>
@@ -10,11 +12,12 @@
 namespace scriptorium {
 namespace {
 
-// A piece becomes due at most once per this many blocks. Larger, rarer pieces made the slowest block writes slower.
+// The budget is updated once per this many blocks, so pieces are at least this many blocks apart. In measurements,
+// larger and rarer pieces raised the tail latency of block writes.
 constexpr uint32_t kBlocksPerPiece = 10;
-// Bytes of zeros to write for each 100 bytes of small blocks. The next segment is created when the current segment is a
-// quarter full. So a whole segment of zeros must be written while blocks fill three quarters of a segment, and this
-// value must exceed 100 / (3/4) = 133.
+// Bytes of zeros that 100 bytes of small blocks add to the budget. The next segment should be full of zeros before
+// blocks reach it, but it is created only when the current segment is a quarter full. So the remaining three quarters
+// must pay for a whole segment of zeros, and this value must exceed 100 / (3/4) = 133.
 constexpr uint32_t kZerosPercent = 160;
 // Minimum size of a piece in the current segment. Each such piece changes the file's metadata, which the next block's
 // write must then flush. The minimum size keeps these extra flushes rare.

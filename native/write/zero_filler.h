@@ -1,10 +1,12 @@
 // Speeds up small writes to the journal, by filling the unused part of a segment with zeros in advance.
 //
-// A new segment is only reserved disk space: a hole, which reads as zeros. A durable write into a hole also changes the
-// file's metadata, and so costs a second flush. Writing zeros first avoids that flush, but every byte is then written
-// twice, which pays off only for small blocks. So each small block adds to a budget of zeros to write. The segment
-// store's background thread spends the budget, one write at a time. Such a write is called a piece. Each piece goes
-// into the first hole after the end of the log: in the current segment, or else in the next one.
+// A new segment is only reserved disk space. A part that was never written is a hole, and reads as zeros. A durable
+// write into a hole also changes the file's metadata, and so costs a second flush. Writing zeros first avoids that
+// flush, but every byte is then written twice, which pays off only for small blocks.
+//
+// So each small block adds to a budget of zeros to write. The segment store's background thread spends the budget, one
+// write at a time. Such a write is called a piece. Each piece goes into a hole ahead of the end of the log: in the
+// current segment, or in the next segment if no such hole is left.
 //
 // Zeros only replace holes, so they never change what a file reads as, and recovery need not know about them. The only
 // danger is that a piece overwrites a block. So the writer calls Reserve() before it writes each block.

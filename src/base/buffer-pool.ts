@@ -1,7 +1,7 @@
 /**
- * A pool of reusable buffers. V8 counts every new buffer that survives a minor garbage collection towards starting the
- * next full collection. A hot path that allocated a buffer for each batch would therefore cause several full
- * collections per second.
+ * A pool of reusable buffers. V8 adds up the sizes of new buffers that survive a minor garbage collection, and a high
+ * total triggers a full collection. A hot path that allocated a buffer for each batch would therefore cause several
+ * full collections per second.
  */
 
 /** Smaller buffers come from Node's own pool, and are not worth keeping. */

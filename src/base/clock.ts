@@ -43,8 +43,9 @@ export const systemClock: Clock = {
 };
 
 /**
- * `setStallAwareTimeout` divides its wait into timers of at most this length, and counts each timer at its nominal
- * length. A stall delays only one of these timers, so even a long stall uses up at most this much of the timeout.
+ * `setStallAwareTimeout` below must not count time in which the event loop was stalled. So it waits in a chain of
+ * timers of at most this length, and counts each as if it had fired on time. A stall delays only one of these timers,
+ * so even a long stall uses up at most this much of the timeout.
  */
 const LONGEST_TURN_MILLIS = 50;
 

@@ -1,7 +1,7 @@
 /**
  * Decides when to report a changed value to the operator, so that a flapping value does not flood the log output. A new
  * value is reported once it has stayed the same for a delay, which is one second at first. A report that comes within
- * ten minutes of the previous report doubles the delay, up to a minute. Any other report resets it to one second.
+ * ten minutes of the previous one doubles the delay, up to a minute. A report after a longer pause resets the delay.
  */
 const MIN_MILLIS = 1000;
 const MAX_MILLIS = 60_000;

@@ -1,7 +1,7 @@
 /**
- * All errors of this package. Every failure that a caller can see is a `ScriptoriumError` with a `code` from this
- * table. Match on `code`, never on `instanceof` or the message. A test compares docs/reference/errors.md with this
- * table.
+ * All errors of this package. Every failure that a caller can see is a `ScriptoriumError` with a `code` from the table
+ * `ERRORS`. Tell errors apart by `code`, never by their class or message. A test compares docs/reference/errors.md with
+ * the table.
  */
 
 /** Whether the failed operation took effect. `unknown`: it may have taken effect, or may still do so. */

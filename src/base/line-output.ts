@@ -16,7 +16,10 @@ export class LineOutput {
   #waitingBytes = 0;
   #writing: Buffer | null = null;
   #dropped = 0;
-  /** True if a write stopped in the middle of a line. If the rest is lost, the next write starts with a line break. */
+  /**
+   * True if only a part of the current bytes was written, so the output may end in the middle of a line. If writing the
+   * rest fails, the next write starts with a line break.
+   */
   #lineIsOpen = false;
 
   /** `descriptor` must be non-blocking (see `withoutBlocking`): a write to a full pipe then fails with EAGAIN. */
@@ -94,8 +97,8 @@ function makeNonBlocking(descriptor: number): void {
 
 /**
  * Makes standard output and standard error non-blocking again. Call it after starting a child process that inherits one
- * of them, as esbuild 0.28 inherits standard error. Node.js switches a descriptor to blocking mode when a child
- * inherits it, and parent and child share that mode.
+ * of them. For example, the process of esbuild 0.28 inherits standard error. Node.js switches a descriptor to blocking
+ * mode when a child inherits it, and the switch affects the parent too.
  */
 export function restoreNonBlocking(): void {
   for (const descriptor of new Set(sockets.map((it) => it.descriptor))) makeNonBlocking(descriptor);

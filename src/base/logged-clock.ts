@@ -14,16 +14,17 @@ import type { Clock } from './clock.ts';
  */
 const NEAR_MILLIS = 1000;
 /**
- * A delayed report makes a scribe's time look earlier than it is. So if the reports put this clock ahead by at most
- * this much, it is corrected gradually. A larger difference is corrected in one step.
+ * If this clock seems ahead of the scribes' time by at most this much, it is corrected gradually, because their reports
+ * may only have been delayed. If it is further ahead, it is corrected in one step.
  */
 export const MAX_DELAY_MILLIS = 10_000;
 /** A clock that is ahead runs slower by this fraction. */
 const SLEW = 0.1;
 
 /**
- * The range of the true time, in milliseconds since 1970. A majority of the scribes' clocks has reached `earliest`, and
- * a majority has not passed `latest`. The bounds are infinite if too few scribes have reported.
+ * The range in which the true time lies according to the scribes, in milliseconds since 1970. A majority of their
+ * clocks has reached `earliest`, and a majority has not passed `latest`. The bounds are infinite if too few scribes
+ * have reported.
  */
 interface TimeBounds {
   readonly earliest: number;
@@ -32,7 +33,7 @@ interface TimeBounds {
 
 export class LoggedClock {
   readonly #clock: Clock;
-  /** True if `clock` alone decides the time and the scribes are ignored. Tests that move the time set this. */
+  /** True if the injected `Clock` alone decides the time, and the scribes are ignored. For tests that move the time. */
   readonly isOverridden: boolean;
   /**
    * The time of day that the scribes agree on, minus the monotonic time `Clock.now`. Adding it to `Clock.now` gives the
@@ -65,7 +66,10 @@ export class LoggedClock {
     return Math.floor(this.#read(this.#clock.now()));
   }
 
-  /** Sets a timer for code that waits until this clock reaches some time. It fires early if a test moves the time. */
+  /**
+   * Sets a timer on the injected `Clock`. Use it to wait until `now()` reaches some time: if a test moves the time
+   * forward, such a timer fires earlier too.
+   */
   readonly setTimer: Clock['setTimer'] = (millis, callback) => this.#clock.setTimer(millis, callback);
 
   /**

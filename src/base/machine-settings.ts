@@ -55,9 +55,9 @@ export const decodeSettings = (text: string | undefined): MachineSettings =>
   JSON.parse(text ?? NONE, (_key, value) => Object.freeze(value));
 
 /**
- * Returns the argument to pass to a state machine's factory. Without settings it is undefined rather than `{}`, so that
- * the factory's default parameter applies. Do not change this: the code in existing logs was called with undefined, and
- * must replay with the same results.
+ * Returns the argument for the factory function that creates a state machine. Without settings it is undefined rather
+ * than `{}`, so that the factory's default parameter applies. Do not change this: the code in existing logs was called
+ * with undefined, and must replay with the same results.
  */
 export const factoryArgumentOf = (text: string | undefined): MachineSettings | undefined =>
   text === undefined ? undefined : decodeSettings(text);

@@ -21,7 +21,7 @@ export interface Rule {
 
 /**
  * Throws BAD_OPTION for an unknown, missing or malformed option. For nested options, `path` is the name of the
- * enclosing option, which error messages put before each name.
+ * enclosing option. An error message then calls an inner option `path.name`.
  */
 export type OptionsCheck = (options: unknown, path?: string) => void;
 

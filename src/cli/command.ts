@@ -16,7 +16,7 @@ export interface Command<O extends Options = Options> {
   readonly operands?: readonly (keyof O & string)[];
   /** An optional positional argument that follows `operands`. */
   readonly optionalOperand?: keyof O & string;
-  /** True if the command runs until it is stopped. Writing its output then never blocks, even to a full pipe. */
+  /** True if the command runs until it is stopped. Such a command prints without blocking, even to a full pipe. */
   readonly isServer?: boolean;
   /** Runs the command. Resolves to the exit code of the process. */
   run(settings: Settings<O>): Promise<number>;

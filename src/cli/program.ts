@@ -49,7 +49,8 @@ const examplesHelp = (commands: readonly Command[]): string =>
   ['\nExamples:', ...commands.flatMap(examplesOf)].join('\n  ');
 
 /**
- * Improves the error for an unknown flag by naming the flag from `MEANT`. Commander suggests only similar spellings.
+ * If `MEANT` lists the unknown flag in `error`, returns an error that suggests the intended flag. Commander itself
+ * suggests only similar spellings.
  */
 function withMeantFlag(error: CommanderError, command: Command): Error {
   const [, given = ''] = /unknown option '([\w-]+)/.exec(error.message) ?? [];

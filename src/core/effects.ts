@@ -47,15 +47,15 @@ interface LinkEvents {
   message: { readonly kind: 'message'; readonly from: PeerKey; readonly message: Message };
   /** Part of a large message from this peer has arrived. The peer is alive, so requests to it get a new deadline. */
   moving: { readonly kind: 'moving'; readonly from: PeerKey };
-  /** The clock has reached the core's `wakeAt`. A tick at any other time is harmless. */
+  /** The time that the core has asked for in its `wakeAt` property has come. A tick at any other time is harmless. */
   tick: { readonly kind: 'tick' };
 }
 
 export type ScribeEvent =
   | LinkEvents[keyof LinkEvents]
-  /** An append that is not stored because the journal is full (S27). It still shows that the leader is alive. */
+  /** An append arrived, but is not stored: the journal is full (S27). It still shows that the leader is alive. */
   | { readonly kind: 'unstored'; readonly from: PeerKey; readonly message: Append }
-  /** All `Persist` records up to number `write` are durable. Their numbers begin at 1 whenever the scribe starts. */
+  /** All `Persist` records up to number `write` are durable. They are numbered from 1 at every start of the scribe. */
   | { readonly kind: 'durable'; readonly write: number; readonly fsyncMicros: number }
   /** The journal cannot read the entries from index `from` to index `to` from disk (R29). */
   | { readonly kind: 'damaged'; readonly from: Index; readonly to: Index }
@@ -124,7 +124,7 @@ export type Role = 'learner' | 'candidate' | 'leader';
 
 /** A committed entry that is missing from the leader's log (R31). */
 export interface MissingEntry extends EntryId {
-  /** Id of the scribe or worker whose data shows that the leader's log lacks a committed entry. */
+  /** Id of the scribe or worker that knows this entry to be committed. */
   readonly knownBy: string;
 }
 
@@ -186,7 +186,7 @@ export interface WorkerEffects {
 
 export interface ScribeOptions {
   /**
-   * A leader counts as live for this many milliseconds after its last message. A leader may request a longer time (R8).
+   * A leader counts as live for this many milliseconds after its last message, or longer if the message says so (R8).
    */
   readonly electionTimeoutMinMillis: number;
   /** The longest lease that this scribe grants a leader, in milliseconds (R22). 0: no leases. */
@@ -200,9 +200,9 @@ export interface WorkerOptions {
   readonly electionTimeoutMinMillis: number;
   readonly electionTimeoutMaxMillis: number;
   /**
-   * How long a worker without log entries waits for all scribes, and not only a quorum, to answer its election probe.
-   * If disks have lost data, a scribe outside the quorum may be the only one that still has a committed entry (R31).
-   * Must be below the minimum election timeout. 0: no wait.
+   * A worker without log entries waits up to this long for all scribes to answer its election probe, although a quorum
+   * would be enough. If disks have lost data, a scribe outside that quorum may be the only one that still has a
+   * committed entry (R31). Must be below the minimum election timeout. 0: no wait.
    */
   readonly hearingMillis: number;
   /**
@@ -271,9 +271,11 @@ export interface FastPathGrant {
   /** Term and incarnation of the leader. The fast path accepts appends only from this leader. */
   readonly term: number;
   readonly incarnation: string;
-  /** Indexes of the last entry in the log, the last durable entry and the last entry acknowledged to the leader. */
+  /** Index of the last entry in the log. */
   readonly tail: number;
+  /** Index of the last durable entry. */
   readonly durable: number;
+  /** The highest index that the scribe has reported to the leader as durable. */
   readonly acknowledged: number;
   readonly commit: number;
   /** The number of the leader's newest ReadIndex round. Replies repeat it, to confirm that the leader still leads. */
@@ -292,7 +294,10 @@ export interface FastPathProgress extends Pick<FastPathGrant, 'acknowledged' | '
   readonly writes: readonly FastPathWrite[];
   readonly durableWriteSequence: number;
   readonly appendedBytes: number;
-  /** Fields of the last append, and how long ago it arrived. Null if no append has arrived since the last report. */
+  /**
+   * The last append that was accepted: two of its fields, and in `silentMillis` how long ago it arrived. Null if none
+   * was accepted since the last report.
+   */
   readonly heard: {
     readonly commit: number;
     readonly leaderTimeoutMillis: number;

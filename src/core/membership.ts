@@ -151,9 +151,9 @@ function planArchive(configuration: Configuration, archive: ArchiveSetting | nul
 }
 
 /**
- * Plans a change of the cold mark, `coldThrough`. Scribes may delete the data blobs up to that id, because the archive
- * holds them. The mark may move even during a change of the voters, which can take hours: if the mark had to wait, the
- * disks could fill up.
+ * Plans a change of the cold mark, `coldThrough`. Scribes may delete the data blobs whose ids are at most this mark,
+ * because the archive holds them. The mark may move even during a change of the voters. Such a change can take hours,
+ * and the disks could fill up if the mark had to wait for it.
  */
 function planEviction(configuration: Configuration, archive: ArchiveSetting | null, coldThrough: number): Plan {
   if (!keepsStore(configuration, archive)) return refused('the cluster now uses a different archive');
@@ -221,7 +221,7 @@ const isJoining = ({ scribes, target }: Configuration, scribeId: ScribeId): bool
   target?.scribes.some((member) => member.scribeId === scribeId && !scribes.some((it) => sameMember(it, member))) ===
   true;
 
-/** True if the cluster already has the requested members. A client may repeat a request whose answer was lost. */
+/** True if the voters are already as `change` asks. This happens when a client repeats a request that got no answer. */
 function isDone(now: Voters, change: VotersChange): boolean {
   const { scribes } = now;
   if (!decidesBy(now, change)) return false;

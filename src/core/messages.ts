@@ -19,7 +19,9 @@ export type PeerKey = `scribe:${string}` | `worker:${string}`;
 export const scribeKey = (storageUuid: StorageUuid): PeerKey => `scribe:${storageUuid}`;
 export const workerKey = (incarnation: Incarnation): PeerKey => `worker:${incarnation}`;
 
-/** Worker to scribe, before an election (PreVote): asks for its term, tail and leader. Changes no state (R7). */
+/**
+ * Worker to scribe, before an election (PreVote): asks for the scribe's term, tail and leader. Changes no state (R7).
+ */
 export interface Probe {
   readonly kind: 'probe';
   /** Chosen by the worker. The reply repeats it. */
@@ -187,7 +189,10 @@ export interface Fetch {
  */
 export interface ConfigurationNotice {
   readonly kind: 'configurationNotice';
-  /** A scribe keeps the notice with the highest term. A leader sends its own term, so it overrules other workers. */
+  /**
+   * A scribe keeps the notice with the highest term. A leader sends its own term. Any other worker sends the term of
+   * the configuration's entry, or repeats the term that the scribe has reported.
+   */
   readonly term: Term;
   readonly configuration: LoggedConfiguration;
   readonly committed: boolean;

@@ -23,8 +23,8 @@ export function whyNotQuorums({ commit, vote }: Quorums, size: number): string |
       `with ${size} scribes, a vote quorum of ${vote} and a commit quorum of ${commit} may have no scribe in common; ` +
       `use a vote quorum of at least ${size + 1 - commit}`
     );
-  // The check above ensures `vote + commit > size`. With `vote >= commit`, it follows that `2 * vote > size`, so a vote
-  // quorum is a majority. Otherwise two candidates could win the same election.
+  // A vote quorum must also be a majority, or two candidates could win the same election. Requiring `vote >= commit`
+  // ensures that: together with `vote + commit > size` from the check above, it gives `2 * vote > size`.
   if (vote < commit)
     return `the vote quorum (${vote}) must not be below the commit quorum; use a vote quorum of at least ${commit}`;
   return null;
@@ -48,7 +48,10 @@ export const isCommitQuorum = (configuration: Configuration, holds: (storageUuid
 export const isVoteQuorum = (configuration: Configuration, holds: (storageUuid: StorageUuid) => boolean): boolean =>
   sets(configuration).every((set) => countOf(set, holds) >= voteQuorumOf(set));
 
-/** The highest value that a whole commit quorum has reached. `value` returns a scribe's value, such as an index. */
+/**
+ * Returns the highest value that a whole commit quorum has reached. `value` returns a scribe's value, such as an index.
+ * For example, the values 9, 7 and 4 give 7 if the commit quorum is two.
+ */
 export function commitValue(configuration: Configuration, value: (storageUuid: StorageUuid) => number): number {
   let reached = Number.POSITIVE_INFINITY;
   for (const set of sets(configuration)) reached = Math.min(reached, reachedIn(set, value));

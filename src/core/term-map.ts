@@ -1,7 +1,9 @@
 /**
  * Stores the term of each log entry, for the logs of both scribes and workers. Consecutive entries of the same term are
- * stored as one run, so memory grows only with the number of terms. Invariants: runs ascend by index and by term, and
- * cover exactly the indexes `(base, tail]`.
+ * stored as one run, so memory grows only with the number of terms.
+ *
+ * Invariants: runs ascend by index and by term. They cover exactly the indexes `(base, tail]`, where `base` is the last
+ * entry that was dropped from the start of the log, and `tail` is the last entry of the log.
  */
 import { assert } from './assert.ts';
 import type { EntryId, Index, Term } from './types.ts';
@@ -86,9 +88,10 @@ export class TermMap {
   }
 
   /**
-   * Returns the index from which to truncate this log, so that what remains could precede the given entry of another
-   * log. An entry cannot precede it if it has a higher term than `term`, or is at `index` or beyond. The result is the
-   * start of the first run with such an entry. Returns null if there is none, or if this log has the given entry.
+   * Returns the index from which to truncate this log, so that nothing in it contradicts the entry `{ index, term }` of
+   * another log. An entry of this log counts as contradicting if its term is above `term`, or if its index is at least
+   * `index`. The result is the first index of the first run that has such an entry. Returns null if no run has one, or
+   * if this log contains the given entry.
    */
   firstAgainst({ index, term }: EntryId): Index | null {
     const found = this.#runs.find(

@@ -27,7 +27,10 @@ export const HEARTBEAT_BOUNDS: Bounds = { min: 10, max: MAX_LEADER_TIMEOUT_MILLI
 const HEARTBEATS = 5;
 const MIN_HEARTBEATS = 3;
 
-/** The longest lease that any scribe can grant. A restarted scribe waits this long before it votes (R10). */
+/**
+ * The longest lease that any scribe can grant. A restarted scribe waits this long before it votes, so that any lease
+ * that it granted before the restart has expired (R10).
+ */
 export const MAX_LEASE_MILLIS = 300;
 /** The shortest lease that can be configured. A shorter lease could expire before the next heartbeat renews it. */
 export const MIN_LEASE_MILLIS = 100;
@@ -48,7 +51,7 @@ export interface WorkerTiming {
 /**
  * Checks a scribe's timing options, and fills in the defaults.
  * @param term - The term on the scribe's disk. A starting scribe must assume that it granted a lease just before it
- * stopped (R10). The exception is a scribe that is still in term 1: no worker leads in that term, so it has no lease.
+ * stopped (R10). A scribe that is still in term 1 cannot have granted one, because no worker leads in that term.
  */
 export function scribeTiming(settings: ScribeTiming, term: Term): ScribeOptions {
   return {

@@ -15,7 +15,7 @@ export type Index = Named<number, 'index'>;
 /** Election term. 0 means "before the first term". */
 export type Term = Named<number, 'term'>;
 
-/** Identifies one run of a worker process: 128 random bits as 32 hex digits, new at every start (R1). */
+/** Identifies one start of a worker's state machine: 128 random bits as 32 hex digits, new at every start (R1). */
 export type Incarnation = Named<string, 'incarnation'>;
 
 /** The human-readable name of a scribe. If the scribe's disk is replaced, the new disk may get the same name. */
@@ -83,9 +83,9 @@ export interface MachineCode {
   /** The hash of the code's bundle, or a value that is derived from the code's version: 32 hex digits. */
   readonly hash: string;
   /**
-   * Set if an operator has upgraded to this code by hand. It lists the code that the operator has replaced. Workers
-   * automatically deploy the code that they were started with, but not if it is in this list, because that would undo
-   * the operator's upgrade.
+   * Set if an operator has upgraded to this code by hand. It lists the versions of the code that the operator has
+   * replaced. Normally a worker automatically deploys the code that it was started with. It does not deploy code that
+   * is in this list, because that would undo the operator's upgrade.
    */
   readonly overrides?: readonly MachineCode[];
 }
@@ -97,8 +97,8 @@ export interface CodeUpgrade {
   /** The code that applies the entries after the upgrade. */
   readonly to: MachineCode;
   /**
-   * Set if `to` rebuilds the state by replaying the log, instead of taking over the state of `from`. The leader has
-   * checked beforehand that `to` gives the same results.
+   * Set if the new code rebuilds the state by replaying the log. The leader has checked beforehand that the new code
+   * gives the same results. If this is not set, the new code continues from the state that the old code has built.
    */
   readonly replays?: true;
 }
@@ -116,8 +116,9 @@ export type ReplayNote =
    */
   | { readonly kind: 'stateHash'; readonly index: Index; readonly results: number; readonly digest: string | null }
   /**
-   * A leader that runs another version of Node.js is taking over. That version might compute different results from the
-   * old entries. So workers on the new version must restore the snapshot at `index` instead of replaying up to there.
+   * Logged around a change of leader, if the new leader may run another major version of Node.js than the old leader.
+   * The new version might compute different results from the old entries. So workers on the new version must restore
+   * the snapshot at `index` instead of replaying up to there.
    */
   | { readonly kind: 'snapshot'; readonly index: Index }
   /** The state hash of an engine: hashes of part of its state before this entry, in the engine's own format. */
@@ -131,7 +132,7 @@ export interface RestoreMark {
   readonly holds: boolean;
 }
 
-/** In place of a `MachineCode.hash`: matches any code with the same file name. */
+/** A placeholder for `MachineCode.hash`, where only a name is recorded and no particular version of the code. */
 export const ANY_HASH = '0'.repeat(32);
 
 /**
@@ -141,9 +142,9 @@ export const ANY_HASH = '0'.repeat(32);
 export const isNamingCommand = ({ from }: CodeUpgrade): boolean => from.hash === ANY_HASH;
 
 /**
- * How much memory a state machine's state uses. There are two limits, the heap's and the container's, and this
- * describes the one that is closer to being reached. Against the container's limit, the rest of the process counts too,
- * and so does the copy of the state that a snapshot needs.
+ * How much memory a state machine's state uses. There are two limits: that of the JavaScript heap, and that of the
+ * container. The fields describe whichever limit is closer to being reached. For the container's limit, the memory
+ * needed also includes the rest of the process, and the copy of the state that a snapshot requires.
  */
 export interface MemoryUse {
   /** The fraction of `limitBytes` that is needed. The state machine dies shortly before this reaches 1. */
@@ -189,7 +190,7 @@ export interface Batch {
   readonly note?: ReplayNote;
   /** Set in a bulk batch: where in a data blob its content belongs. */
   readonly place?: DataBlobRange;
-  /** Set in a bulk batch that has its content: the same batch without the content. Learners are sent this stub. */
+  /** The same batch without its content, which is what learners are sent. Set in a bulk batch that has content. */
   readonly stub?: Batch;
 }
 
@@ -242,13 +243,13 @@ export interface Configuration extends Voters {
    */
   readonly coldThrough?: number;
   /**
-   * Set once the archive has been turned off. It keeps out servers with a protocol version below 19, which cannot read
-   * the data that the log and the snapshots still hold from the time of the archive.
+   * Set once the archive has been turned off. The log and the snapshots then still hold data about the archive, which
+   * servers with a protocol version below 19 cannot read. This flag keeps such servers out of the cluster.
    */
   readonly hadArchive?: true;
   /**
-   * Set from a restore or a recovery until an archive is configured. It keeps out servers with a protocol version below
-   * 19, which cannot read the `RestoreMark` in the log.
+   * Set after a restore or a recovery, until an archive is configured. Servers with a protocol version below 19 cannot
+   * read the `RestoreMark` in the log. This flag keeps them out of the cluster, as `archive` does once it is set.
    */
   readonly wasRestored?: true;
 }

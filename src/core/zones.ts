@@ -51,8 +51,10 @@ export function describeRisk(voters: Voters, { zone, scribes, commitsAlone }: Zo
 
 /**
  * Returns a text that says how `change` would make the loss of a zone worse than it is now, or null if it would not.
- * An existing risk that does not grow is accepted, so that a bad layout can be fixed step by step. Also returns null if
- * the change is already done, or would be refused for another reason.
+ * An existing risk that does not grow is accepted, so that a bad layout can be fixed step by step. Adding a scribe
+ * without a label to scribes that have labels counts as worse, because it may share a zone with any of them.
+ *
+ * Also returns null if the change is already done, or would be refused for another reason.
  */
 export function whyWorse(configuration: Configuration, change: MembershipChange, zoneOf: ZoneOf): string | null {
   const plan = planChange(configuration, change);

@@ -28,8 +28,8 @@ export interface BuildMachineResult {
  * time. Files from an earlier build are replaced, but no other file is overwritten.
  * @example
  *   await buildMachine({ module: 'src/seats.ts', out: 'src/seats.built.js' });
- * @throws BAD_OPTION for a wrong option, if the machine is not in a module of its own, or if it uses its host, for
- * example through `process.env`. STATE_MACHINE_FAILED if a file of the module is missing or has an error.
+ * @throws BAD_OPTION for a wrong option, if the machine is not in a module of its own, or if it accesses its
+ * environment, such as `process.env`. STATE_MACHINE_FAILED if a file of the module is missing or has an error.
  */
 export async function buildMachine(options: BuildMachineOptions): Promise<BuildMachineResult> {
   // Bundlers cannot follow this import, so the build code does not end up in an application's bundle.

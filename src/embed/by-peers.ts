@@ -36,9 +36,10 @@ import type { JournalIdentity } from '../storage/journal-types.ts';
 
 /** The default port of a worker that runs without a scribe and was given no address. */
 const WORKER_PORT = 7120;
+/** How often the running servers compare the list of peers with the actual members of the cluster. */
 const CHECK_MILLIS = 5000;
 const POLL_MILLIS = { min: 10, max: 250 };
-/** The id that a scribe gets if it has no address when it is first started. */
+/** The id of a scribe that was given neither an address nor peers. Such a scribe listens on a free loopback port. */
 const FIRST = 'first';
 
 /** The network options of a server, as derived from the address, the peers and the secret. */
@@ -73,8 +74,8 @@ export interface WorkerRole {
   /** The URL of the cluster's archive, if it has an archive. */
   readonly archive: string | undefined;
   /**
-   * A new, empty cluster normally does not start if its archive holds the history of an earlier cluster. These are the
-   * ids of the earlier clusters whose history does not prevent the start.
+   * A new, empty cluster normally does not start if its archive holds the history of an earlier cluster. To allow the
+   * start anyway, list the id of that earlier cluster here.
    */
   readonly startEmptyBeside: readonly string[];
   start(place: WorkerPlace): Promise<WorkerNode>;
@@ -285,11 +286,11 @@ export class Servers {
     this.security = await peering.securityOf({ clusterId: NO_CLUSTER, role: 'scribe', id: own.scribeId }, hosts);
     const localVolume = { ...role, own, listen };
     // A blank scribe without peers would form a new cluster alone. But it may be a wiped member of an existing cluster,
-    // whose peers were omitted by mistake. So if `mayBeMissed` is true, `form` first waits until no server of an
-    // existing cluster has connected for a while.
+    // whose peers were omitted by mistake. `mayBeMissed` marks this case: the old cluster may be missing this scribe.
+    // `form` then first waits until no server of an existing cluster has connected for a while.
     //
-    // A scribe without a worker can skip this wait by listing itself as a peer. It needs that way out: its workers run
-    // in other processes, and keep connecting on behalf of the old cluster, so the wait would never end.
+    // If this process runs no worker, the operator can skip the wait by listing the scribe itself as a peer. The
+    // workers run in other processes and keep connecting for the old cluster, so the wait would otherwise never end.
     const isAlone = (this.#plan.worker === null ? this.#plan.peers : peering.others).length === 0;
     const mayBeMissed = given !== undefined && isAlone && peering.secret !== null;
     let formatted = await readVolume(role);

@@ -36,7 +36,7 @@ export class Callee {
   readonly #aborts = new Map<number, AbortController>();
   /** Enforces the deadlines of calls that wait for the node to become ready. */
   readonly #calls = new Calls();
-  /** The calls that wait for the worker to start. Each resolves with the milliseconds left of its deadline. */
+  /** The calls that wait for the worker to start. Each resolves with the milliseconds left until its deadline. */
   readonly #early = new Set<Call<number>>();
 
   constructor(port: MessagePort, servers: Servers, log: Logger, hasWorker: boolean) {
@@ -150,7 +150,7 @@ export class Callee {
     const deadlineMillis = await caughtUp(options);
     const end = systemClock.now() + deadlineMillis;
     await servers.worker?.ready({ ...options, deadlineMillis });
-    // `worker.ready` waits for the leader to store the code, which can be slow. The node may have fallen behind since.
+    // `worker.ready` can take long, and the node may have fallen behind in the meantime. So wait for it once more.
     await caughtUp({ ...options, deadlineMillis: Math.max(1, Math.ceil(end - systemClock.now())) });
   }
 

@@ -81,7 +81,8 @@ const checkTaskOptions = optionsCheck<WhileLeaderOptions>({ signal: SIGNAL });
 const checkStopOptions = optionsCheck<StopOptions>({ drainMillis: integer(0, 600_000) });
 
 /**
- * The result of `startNode`. Every node accepts every call, and a command takes effect once, even across a failover.
+ * The node that `startNode` returns. It accepts every call, whether or not it is the leader. A command takes effect at
+ * most once, even across a failover.
  */
 export class EmbeddedNode<Of extends MachineType = MachineType>
   extends EventEmitter<NodeEvents>
@@ -171,7 +172,7 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
    * Resolves when the cluster has formed and has a leader, and this node has caught up. Without `deadlineMillis` it
    * waits indefinitely, and logs a warning that says what it is waiting for: first after 10 s, then every minute.
    * @example await node.ready({ deadlineMillis: 30_000 });
-   * @throws DEADLINE_BEFORE_SEND or NO_QUORUM at the deadline, with what is missing; BAD_OPTION, CLOSED.
+   * @throws DEADLINE_BEFORE_SEND or NO_QUORUM at the deadline; the message says what is missing. BAD_OPTION, CLOSED.
    */
   async ready(options: CallOptions = NO_OPTIONS): Promise<void> {
     checkCallOptions(options);
@@ -223,9 +224,9 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
   }
 
   /**
-   * Adds the node's metrics to a `Registry` of prom-client until the node stops. They have the node's address as the
-   * label `node`, and are read at each scrape. Process metrics are left out, and so is any metric whose name is already
-   * in the registry.
+   * Adds the node's metrics to a `Registry` of prom-client until the node stops. The metrics are read at each scrape,
+   * and their label `node` holds the node's address. Process metrics are left out, and so is any metric whose name is
+   * already in the registry.
    * @example await node.registerMetrics(registry);
    * @throws BAD_OPTION.
    */
@@ -265,10 +266,10 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
   }
 
   /**
-   * Stops the node. First it ends `work`, `consume`, `follow`, `watch` and `whileLeader` without an error. It waits for
-   * their handlers, which may still make calls, and for the calls in flight. Then it refuses new calls with CLOSED, and
-   * transfers leadership if it leads. If no other node takes over, this node spends up to 25 s on taking a snapshot
-   * before it stops. The port and the directory are free when the promise resolves.
+   * Stops the node. First it ends the running loops of `work()`, `consume()`, `follow()`, `watch` and `whileLeader()`
+   * without an error. It waits for their handlers, which may still make calls, and for the calls in flight. Then it
+   * refuses new calls with CLOSED, and transfers leadership if it leads. If no other node takes over, this node spends
+   * up to 25 s on taking a snapshot before it stops. The port and the directory are free when the promise resolves.
    * @example process.once('SIGTERM', () => node.stop());
    * @throws BAD_OPTION.
    */

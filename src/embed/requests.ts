@@ -26,7 +26,7 @@ export interface RequestContext {
 
 /** What `status` of an embedded node resolves with. */
 export interface NodeStatus {
-  /** Why the node cannot serve now; null if it can. For a readiness probe. */
+  /** Why the node cannot serve now; null if it can. Use it to answer a readiness probe. */
   readonly notReady: string | null;
   /** The scribe's status, as in `scriptorium status --json`; null until it runs, or if the node has no scribe. */
   readonly scribe: ScribeStatus | null;

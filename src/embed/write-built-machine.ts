@@ -38,8 +38,8 @@ export async function writeBuiltMachine(options: BuildMachineOptions): Promise<B
     refuseToReplace(declarations);
 
   const bundle = await bundleModule(pathToFileURL(source));
-  // A build does not run the module, so check its text: it must use a runtime, such as that of typed machines, or have
-  // a default export. This way a wrong file is noticed before it is deployed.
+  // Notice a wrong file before it is deployed. A build does not run the module, so only its text can be checked: it
+  // must have a default export, or use one of scriptorium's runtimes for state machines, as a typed machine does.
   if ((await runtimeOf(bundle)) === null && !DEFAULT_EXPORT.test(bundle.text))
     throw new ScriptoriumError('BAD_OPTION', `${source} has no state machine; specify the module that exports yours`);
   await mkdir(dirname(out), { recursive: true });

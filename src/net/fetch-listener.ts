@@ -29,7 +29,7 @@ export function fetchListener(answer: Answer): (incoming: IncomingMessage, outgo
       // If this option is on and the handler answers without reading the request's body, the library resets the
       // connection when the body takes more than half a second to arrive. The client would then lose the response.
       autoCleanupIncoming: false,
-      // A request in HTTP/1.0 need not name a host.
+      // The host for the URL of a request without a `Host` header, which HTTP/1.0 allows.
       hostname: 'localhost',
       errorHandler: failure,
     },

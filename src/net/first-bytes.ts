@@ -28,7 +28,8 @@ export const isTls = (first: Buffer): boolean => first[0] === 0x16;
 
 /** Whether a TLS ClientHello offers `name` as its only ALPN protocol. Returns undefined if more bytes are needed. */
 function offers(first: Buffer, name: string): boolean | undefined {
-  // Search for the whole extension (RFC 7301 §3.1), because the name alone could also be part of a host name.
+  // Search for the whole extension (RFC 7301 §3.1), because the name alone could also be part of a host name. `head`
+  // has the type (16 is ALPN), followed by the lengths of the extension, of its list of names, and of the name.
   const head = Uint8Array.of(0, 16, 0, name.length + 3, 0, name.length + 1, name.length);
   if (first.includes(Buffer.concat([head, Buffer.from(name)]))) return true;
   if (first.length < RECORD_HEADER_BYTES) return undefined;

@@ -23,9 +23,9 @@ type Addresses = readonly LookupAddress[];
 
 export interface NameLookupOptions {
   readonly clock: Clock;
-  /** Resolves with the system's resolver (`getaddrinfo`), whose answer is authoritative. */
+  /** Looks up `host` with the system's resolver (`getaddrinfo`), whose answer is authoritative. */
   system(host: string, hints: number): Promise<Addresses>;
-  /** Resolves without using the thread pool. Never rejects; returns no addresses on failure. */
+  /** Looks up `host` without using the thread pool. Never rejects; returns no addresses on failure. */
   direct(host: string, signal: AbortSignal): Promise<Addresses>;
 }
 
@@ -104,7 +104,7 @@ const QUERY_MILLIS = 1000;
 /** Error codes that mean that a name does not exist, so that the next search domain should be tried. */
 const UNKNOWN: readonly unknown[] = ['ENOTFOUND', 'ENODATA'];
 
-/** Resolves `host`. Returns no addresses if the name is unknown, no name server answers, or `signal` is aborted. */
+/** Looks up `host`. Returns no addresses if the name is unknown, no name server answers, or `signal` is aborted. */
 export async function resolveDirectly(host: string, signal: AbortSignal): Promise<readonly LookupAddress[]> {
   const listed = listedIn(read('/etc/hosts'), host);
   if (listed.length > 0) return listed.map(withFamily);

@@ -10,7 +10,7 @@ export interface Security {
   readonly credentials: Credentials | null;
   /** Whether other machines may connect even though there are no credentials. */
   readonly insecure: boolean;
-  /** True in a scribe or a worker. A server that it connects to exempts the link from the limits for clients. */
+  /** True if this process is a scribe or a worker. Other servers then exempt its links from the limits for clients. */
   readonly isServer?: boolean;
   /**
    * True for an application's long-lived client or change feed. Servers reserve some of their incoming links for
@@ -32,8 +32,8 @@ export interface Access {
   /** The caller's zone. Blobs are read from scribes in the same zone, as long as those answer fast enough. */
   readonly zone?: string | undefined;
   /**
-   * Called with the cluster id of each server that answers. Throws WRONG_CLUSTER to refuse the server. With this, a
-   * caller that knows no cluster id can keep to the cluster of the first server that answers (see `firstCluster`).
+   * Called with the cluster id of each server that answers. Throws WRONG_CLUSTER to refuse the server. A caller that
+   * knows no cluster id uses this to accept only the cluster of the first server that answers (see `firstCluster`).
    */
   keepTo?(clusterId: string): void;
 }

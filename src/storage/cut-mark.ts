@@ -14,8 +14,8 @@ const markIn = (directory: string): string => join(directory, 'log-was-cut');
 export const wasCut = (directory: string): boolean => existsSync(markIn(directory));
 
 /**
- * Writes the marker durably, and then runs `cut`. If `cut` fails with LOCKED, nothing was cut, so a marker that this
- * call created is removed again.
+ * Writes the marker durably, and then runs `cut`. If `cut` fails with LOCKED, because another process has the directory
+ * open, then nothing was cut. In that case the marker is removed again, unless it existed before this call.
  */
 export async function withCutMark<T>(directory: string, cut: () => Promise<T>): Promise<T> {
   const path = markIn(directory);

@@ -97,7 +97,7 @@ export class DurableLog extends Sublog {
       ...rest,
       identity: { scribeId: DURABLE_LOG_OWNER },
       isExtended: true,
-      // The user's limit counts only entries, but the journal's limit also counts headers. Double it to leave room.
+      // The user's limit counts only entries, but the journal's also counts headers. So give the journal twice as much.
       maxPendingBytes: maxPendingBytes * 2,
       onDamage: (range) => rest.onDamage?.(asUserSees(range)),
       onDurable: (writeSequence) => commit.durable(writeSequence),

@@ -72,8 +72,9 @@ function toLogs(logs: NativeInspection['logs']): InspectedLog[] {
 /** Rewrites a cut so that losses in hidden logs appear as losses in the snapshots of the user's logs. */
 function toCut({ keeps, loses, ...place }: Cut): Cut {
   const visible = (sublogs: readonly number[]): number[] => sublogs.filter((sublog) => !isHidden(sublog));
-  // A snapshot becomes valid when the value of its hidden log is written (log-snapshots.ts). If the cut loses that
-  // value, the snapshot is lost, even if all its pieces survive. Report such a loss as the empty range from 0 to 0.
+  // A snapshot becomes valid when the "value" of its hidden log, a small piece of metadata, is written
+  // (log-snapshots.ts). If the cut loses that value, the snapshot is lost, even if all its pieces survive. Report such
+  // a loss as the empty range from 0 to 0.
   const unswitched = loses.values
     .filter((sublog) => isHidden(sublog) && !loses.batches.some((range) => range.sublog === sublog))
     .map((sublog) => ({ sublog, from: 0, to: 0 }));

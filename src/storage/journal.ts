@@ -132,8 +132,9 @@ export class Journal {
    * `headroomBytes` free. Returns false if the thread cannot take over the link now. Throws RESOURCE_EXHAUSTED if the
    * thread cannot start.
    *
-   * Until `revokeFastPath`, the caller must not change the cluster's log, and must not expect `onDurable` calls for the
-   * thread's records. When the thread cannot continue, it calls `onHandedBack`, and the caller must revoke the grant.
+   * Until `revokeFastPath`, the caller must not change the log to which the thread appends, and must not expect
+   * `onDurable` calls for the thread's records. When the thread cannot continue, it calls `onHandedBack`, and the
+   * caller must revoke the grant.
    */
   grantFastPath(
     { links, id }: NativeLink,
@@ -244,9 +245,9 @@ export class Journal {
   }
 
   /**
-   * Frees more disk space by compacting, in the background, the segments that are full at this time. Normally a segment
-   * is compacted only if that frees four times as many bytes as it copies. For these segments, it is enough to free
-   * more bytes than are copied.
+   * Frees more disk space, by lowering the threshold for compacting the segments that are full at this time. Normally a
+   * segment is compacted only if that frees four times as many bytes as it copies. For these segments, it is enough to
+   * free more bytes than are copied. The compaction runs in the background.
    */
   reclaim(): void {
     translateErrors(() => this.#native.reclaim());

@@ -1,7 +1,9 @@
 /**
  * Reads one log of a `DurableLog` or a `ReadOnlyLog`: single entries, ranges in either direction, and its snapshot.
- * Reads are asynchronous, so `truncateSuffix` may remove the newest entries during a read. That is called a cut. Each
- * reader detects cuts with a `CutWatch` (log-state.ts), and never returns a mix of entries from before and after a cut.
+ *
+ * Reads are asynchronous, so `truncateSuffix` may remove the newest entries during a read. That is called a cut. A
+ * reader never returns a mix of entries from before and after a cut. It detects cuts with a `CutWatch` (log-state.ts):
+ * `isBehind` is true after a new cut, and `catchUp(index)` throws RANGE_GONE if the cut removed the entry `index`.
  */
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 import { BOOLEAN, checkArgument, INDEX, integer, optionsCheck } from '../base/options.ts';
@@ -68,9 +70,9 @@ const MAX_CHUNK_BYTES = 1024 * 1024;
 const grown = (chunkBytes: number): number => Math.min(chunkBytes * 2, MAX_CHUNK_BYTES);
 
 /**
- * Reads batches, beginning with the batch that holds the entry `index`. If the read fails after a cut, the cut may be
- * the cause. The function then returns an empty cursor instead of throwing, so that the caller handles the cut and
- * retries.
+ * Reads up to about `maxBytes` of batches, beginning with the batch that holds the entry `index`. If the read fails and
+ * there is a new cut, the cut may be the cause. The function then returns an empty cursor instead of throwing, so that
+ * the caller handles the cut and retries.
  */
 async function readChunk(log: LogState, cuts: CutWatch, index: number, maxBytes: number): Promise<BatchCursor> {
   try {
@@ -94,7 +96,7 @@ export async function* readForwards(
   let chunkBytes = FIRST_CHUNK_BYTES;
   while (next <= last && !following?.isStopped()) {
     if (cuts.isBehind) {
-      // Throws if a cut has removed the entry before `next`. Otherwise `kept` is the last index that the cuts left.
+      // Throws if a cut has removed `next - 1`, the entry yielded last. `kept` is the highest index that survived.
       const kept = cuts.catchUp(next - 1);
       if (following === undefined) last = Math.min(last, kept);
     } else if (following !== undefined && next > log.lastIndex) {

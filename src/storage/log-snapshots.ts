@@ -1,8 +1,9 @@
 /**
  * Stores the snapshots of a `DurableLog`'s logs.
  *
- * The snapshot of log N is stored in a hidden log with the number 2^52 + N. Each piece of the snapshot becomes an entry
- * there, so the journal checks, moves and repairs snapshots like any other entries.
+ * The user supplies a snapshot as a sequence of byte arrays, called pieces. The snapshot of log N is stored in a hidden
+ * log with the number 2^52 + N. Each piece becomes an entry there, or several if it is too large for one. So the
+ * journal checks, moves and repairs snapshots like any other entries.
  *
  * The journal can store a little metadata with each log, called the log's value. The hidden log's value holds the index
  * of the valid snapshot's last piece, so writing that value switches to a new snapshot atomically. Any entries after
@@ -77,9 +78,10 @@ export function dropUnfinished(hidden: number, state: SublogState): Change | nul
 }
 
 /**
- * Appends `pieces` to the hidden log, beginning at the index `firstPiece`, and resolves when all are durable. The next
- * batch is filled in the same buffer while the previous batch is being written. So `write` must copy its batch before
- * it returns. The promise from `write` must resolve when the batch is durable.
+ * Appends `pieces` to the hidden log, beginning at the index `firstPiece`, and resolves when all are durable.
+ * @param headroom Is asked before each batch, and rejects if the disk has too little space left.
+ * @param write Appends one batch, and resolves when it is durable. It must copy the batch before it returns, because
+ *   the next batch is filled in the same buffer while this one is being written.
  */
 export async function writePieces(
   hidden: number,

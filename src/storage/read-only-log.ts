@@ -11,9 +11,11 @@ import { type LogSource, LogState } from './log-state.ts';
 const UNUSED = { logStart: { index: 0, term: 0 }, tail: { index: 0, term: 0 } };
 
 /**
- * The result of `DurableLog.openReadOnly`: log 0 as it was when it was opened. Open the directory again to see newer
- * entries. The writer does not know about this reader. So a read fails with RANGE_GONE if the writer has since dropped
- * or moved the entries, and freed their segment file.
+ * The result of `DurableLog.openReadOnly`. It shows log 0 of a directory as it was when the directory was opened, and
+ * `sublog` shows the other logs. To see newer entries, open the directory again.
+ *
+ * The writer does not know about this reader. So a read fails with RANGE_GONE if the writer has since dropped or moved
+ * the entries, and freed their segment file.
  */
 export class ReadOnlyLog extends LogReader {
   readonly #view: NativeView;

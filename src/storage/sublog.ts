@@ -87,8 +87,8 @@ const LAST_DROPPED = integer(0);
 
 /**
  * A copy of `AppendOptions`. Reading the application's options or its array of entries can run the application's code,
- * such as a getter. That must not happen between checking the entries and passing them to `TickCommit`, where nothing
- * may throw or change. So an append first copies the options and the array, and then checks the entries.
+ * such as a getter, which may throw or change the entries. No such code may run between checking the entries and
+ * passing them to `TickCommit`. So an append first copies the options and the array, and then checks the entries.
  */
 interface Conditions {
   readonly at: number | undefined;
@@ -177,7 +177,7 @@ export class Sublog extends LogReader {
    * `truncateSuffix(5)` makes that [4, 4].
    */
   readonly #keptByCuts: number[] = [];
-  /** The `firstIndex` that a crash would leave. It lags behind `firstIndex` until a drop of entries is durable. */
+  /** The `firstIndex` that the log would have after a crash. It advances only when a drop of entries is durable. */
   #durableFirstIndex: number;
   /** True once this log counts towards the directory's limit on the number of logs. */
   #isCounted = false;
@@ -296,8 +296,8 @@ export class Sublog extends LogReader {
   /**
    * Yields entries in order and waits for new ones, until `signal` is aborted or the log is closed.
    * @example for await (const { index, bytes } of log.follow({ from: 2, signal })) console.log(index, bytes);
-   * @throws RANGE_GONE if the next entry was dropped, or if `truncateSuffix` removed an earlier entry (the error then
-   * has `nextIndex`); CORRUPT, IO_ERROR, JOURNAL_FAILED, BAD_OPTION.
+   * @throws RANGE_GONE if the next entry was dropped, or if `truncateSuffix` removed an entry before the next one (the
+   * error then has `nextIndex`); CORRUPT, IO_ERROR, JOURNAL_FAILED, BAD_OPTION.
    */
   follow(options: FollowOptions = {}): AsyncGenerator<LogEntry, void, undefined> {
     checkFollowOptions(options);
@@ -310,7 +310,8 @@ export class Sublog extends LogReader {
   }
 
   /**
-   * Drops the entries up to and including `index`, and resolves when that is durable. Frees whole segment files.
+   * Drops the entries up to and including `index`, and resolves when that is durable. Disk space is freed only in whole
+   * segment files.
    * @example await log.truncatePrefix(100); // firstIndex is now 101
    * @throws BEYOND_TAIL if `index` is above `lastIndex`; BAD_OPTION if it would leave a gap after the log's snapshot;
    * NO_SPACE, JOURNAL_FAILED, CLOSED.
@@ -377,6 +378,7 @@ export class Sublog extends LogReader {
     checkSnapshotOptions(options);
     if (this.#isSavingSnapshot)
       throw new ScriptoriumError('OVERLOADED', 'this log is saving another snapshot; wait until it is saved');
+    // The pieces are stored as the entries of a second, hidden log (see log-snapshots.ts).
     const hidden = snapshotSublog(this.#log.sublog);
     const check = this.#snapshotCheck(index, options);
     check();
@@ -407,7 +409,7 @@ export class Sublog extends LogReader {
   }
 
   /**
-   * Returns a function that throws if a snapshot at `index` does not fit the log. `saveSnapshot` calls that function
+   * Returns a function that throws if a snapshot cannot be saved at `index`. `saveSnapshot` calls that function
    * repeatedly, because the log may be truncated while the snapshot is being written.
    */
   #snapshotCheck(index: number, { skipAhead = false }: SnapshotOptions): () => void {
@@ -445,8 +447,8 @@ export class Sublog extends LogReader {
   }
 
   /**
-   * Copies the option `value`, if it is given. Returns the copy with `onDurable`, which must be called once the value
-   * is durable, and makes it visible to readers.
+   * Copies the option `value`, if it is given. Returns the copy and a callback, `onDurable`. Call it once the value is
+   * durable, to make the value visible to readers.
    */
   #attach(options: ValueOptions | undefined): AttachedValue | undefined {
     if (options?.value === undefined) return undefined;

@@ -347,7 +347,7 @@ export class TickCommit {
   /** Returns the error for an append of `count` entries with `bytes` in all; null if the append may be staged. */
   #whyNotAdmitted({ nextIndex }: Appender, count: number, bytes: number): ScriptoriumError | null {
     if (this.#refusal !== null) return this.#refusal;
-    // A snapshot with `skipAhead` can move a log to any index, so a log can run out of indexes.
+    // A log can run out of indexes, because `saveSnapshot` with the option `skipAhead` can move it to any index.
     if (nextIndex + count > Number.MAX_SAFE_INTEGER)
       return new ScriptoriumError('TOO_LARGE', 'an entry would get an index above 2^53 - 2; use another log');
     if (this.#pendingBytes + bytes <= this.#maxPendingBytes) return null;

@@ -142,7 +142,10 @@ export const BLOB_CALLS = {
    * its disk. The values then stay readable when their entries are dropped from the log.
    */
   keepOutOfLineValues: struct({ through: ENTRY_ID }),
-  /** Asks how much space the scribe has. A leader asks this before it logs an out-of-line value of `bytes` bytes. */
+  /**
+   * Asks how many bytes of out-of-line values the scribe can still take. A leader asks this before it logs such values.
+   * `bytes` is the size of the values that are waiting at the leader, or 0.
+   */
   askSpace: struct({ bytes: u32 }),
   /** Says which data blobs are still needed, so that the scribe can delete the others. */
   retainDataBlobs: struct({ catalog: DATA_BLOB_CATALOG }),

@@ -27,8 +27,9 @@ export const u32At = (bytes: Uint8Array, offset: number): number =>
 const lastId = { bytes: Buffer.alloc(16), hex: '0'.repeat(32) };
 
 /**
- * A cache of recently read names, indexed by a hash of their bytes. The same names recur constantly. Returning the same
- * string object makes later `Map` lookups fast, because V8 need not hash or compare the string again.
+ * The size of `recentTexts`, a cache of recently read names that is indexed by a hash of their bytes. The same names
+ * recur constantly. Returning the same string object makes later `Map` lookups fast, because V8 need not hash or
+ * compare the string again.
  */
 const RECENT_TEXTS = 4096;
 const recentTexts = new Array<string>(RECENT_TEXTS).fill('');
@@ -80,7 +81,7 @@ export class ByteReader {
     const offset = this.#advance(8);
     const low = u32At(this.#bytes, offset);
     const high = u32At(this.#bytes, offset + 4);
-    if (high === 0) return low; // V8 would allocate the sum below as a double, even for a small value.
+    if (high === 0) return low; // A shortcut: V8 would allocate the sum below as a double, even for a small value.
     if (high >= MAX_HIGH_WORD) throw badFrame('an integer of 2^53 or more');
     return high * TWO_32 + low;
   }

@@ -26,7 +26,8 @@ export function putU64(bytes: Uint8Array, offset: number, value: number): void {
 }
 
 /**
- * Caches the last id that `hex128` wrote. Most messages name the same leader, so this saves converting it each time.
+ * The last id that `hex128` wrote, as text and as bytes. Most messages carry the same id, that of the leader, so this
+ * cache saves converting it each time.
  */
 const lastId = { bytes: Buffer.alloc(16), hex: '0'.repeat(32) };
 

@@ -83,6 +83,7 @@ export async function* checkedBlocks(
   throw new ScriptoriumError('BAD_SNAPSHOT', `the blocks of ${source} do not match its manifest`);
 }
 
+/** The error for an object whose content does not match its digest. */
 export class WrongHash extends ScriptoriumError {
   constructor(what = 'it') {
     super('CORRUPT', `${what} does not match its hash`);

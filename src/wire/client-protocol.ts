@@ -63,7 +63,7 @@ export interface ProposeRequest {
   readonly request: number;
   /** How many more milliseconds the client will wait for the reply. It is a duration, because clocks may differ. */
   readonly deadlineMillis: number;
-  /** True if the leader is to append the entries even if its memory is full. */
+  /** True if the leader is to append the entries even if the state machine's memory is full. */
   readonly evenIfFull: boolean;
   readonly count: number;
   /** The proposed entries in the format of entries.ts, at most MAX_SECTION_BYTES. */
@@ -101,8 +101,8 @@ interface QueryReply {
 }
 
 /**
- * Limits that `scriptorium tune` changes on running servers. The first two apply to workers (`BatchLimits`), and the
- * last two to scribes (`WriteOptions`).
+ * Limits that `scriptorium tune` changes on running servers. The first two fields apply to workers (`BatchLimits`), and
+ * the last two to scribes (`WriteOptions`).
  */
 export interface Settings {
   /** The maximum size of a batch in bytes. Absent while the leader adapts the size to the load. */
@@ -179,8 +179,8 @@ const CALLS = {
   /** To a worker: report the addresses of the other workers, immediately and again after every change. */
   watchWorkers: struct({}),
   /**
-   * Asks a worker to forward to `leader` those requests on this link that only a leader can serve. Forwarding lasts as
-   * long as `leader` leads, or until a `relay` request with null. There is no reply.
+   * Asks a worker to act as a relay for this link: it forwards the requests that only a leader can serve to the address
+   * `leader`. It does so as long as the worker there leads, or until a `relay` request with null. There is no reply.
    */
   relay: struct({ leader: nullable(SERVER_ADDRESS) }),
   /** Makes all workers skip a poison entry, which is a log entry that crashes their state machines. */
@@ -197,8 +197,8 @@ const CALLS = {
      */
     query: trailing(bytes(u32), undefined),
     /**
-     * The state machine's settings as JSON. The hash in `code` includes them. This field can be encoded only if `query`
-     * is present, so to send settings without a query, send an empty query.
+     * The state machine's settings as JSON. The hash in `code` covers them too. This field can be encoded only if
+     * `query` is present, so to send settings without a query, send an empty query.
      */
     settings: trailing(bytes(u16, MAX_SETTINGS_BYTES), undefined),
   }),
@@ -299,8 +299,8 @@ export function encodeRequest(message: ClientRequest, memory?: Buffer): Uint8Arr
 
 /**
  * Encodes the proposal of one command with an out-of-line value. Returns one frame for each piece of the value.
- * @param hasHeadroom Set this if the memory in front of each piece may be overwritten, and is large enough for the
- *   whole head of the proposal. The frames are then built in place, without copying the pieces.
+ * @param hasHeadroom Set this if there is free memory in front of each piece, with room for the frame's whole head.
+ *   The head is then written there, so that the pieces need not be copied.
  */
 export function encodeWithOutOfLineValue(
   { request, deadlineMillis, evenIfFull, section }: Omit<ProposeRequest, 'kind' | 'count'>,

@@ -17,7 +17,10 @@ import { ByteWriter } from './byte-writer.ts';
  *     const order: Order = ORDER.decode(ORDER.encode({ id: 7, items: ['ink'] }));
  */
 export interface Codec<Value> {
-  /** Throws a RangeError if a number does not fit its field. Patterns and bounds are checked only by the reader. */
+  /**
+   * Throws a RangeError if a number does not fit its field. The pattern of a text and the maximum length of a list or a
+   * byte string are checked only by the reader.
+   */
   write(writer: ByteWriter, value: Value): void;
   /** Throws BAD_FRAME for malformed bytes. Byte strings in the value are views of the input, not copies. */
   read(reader: ByteReader): Value;
@@ -166,7 +169,11 @@ export const nullable = <Value>(codec: Codec<Value>): Codec<Value | null> =>
     },
   );
 
-/** An optional field at the end of a message. The value `absent` is stored by omitting the field. */
+/**
+ * An optional field at the end of a message.
+ * @param absent - What the reader returns if the message ends before the field: null or undefined. For this value, the
+ * writer writes nothing.
+ */
 export const trailing = <Value, Absent extends null | undefined>(
   codec: Codec<Value>,
   absent: Absent,
@@ -240,7 +247,10 @@ export const union = <Kinds extends Table>(tag: Codec<string | number>, kinds: K
     },
   );
 
-/** A value preceded by the fixed byte `tag`, such as a version. `other` is the error text for any other first byte. */
+/**
+ * A value preceded by the fixed byte `tag`, such as a version.
+ * @param other - The text of the error that the reader throws if the first byte is not `tag`.
+ */
 export const tagged = <Value>(tag: number, codec: Codec<Value>, other = 'a message of another kind'): Codec<Value> =>
   custom(
     (reader) => {

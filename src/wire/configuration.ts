@@ -1,7 +1,8 @@
 /**
  * Binary format of a cluster configuration. It holds the set of scribes, and also the commit quorum and the vote quorum
- * if they are not majorities. During a membership change, a second set follows. While new scribes still copy the log,
- * that set is the planned voters (target). In a joint configuration, it is the previous voters (outgoing).
+ * if they are not majorities. During a membership change, a second set follows, which is one of these:
+ * - target: the planned voters, while new scribes still copy the log.
+ * - outgoing: the previous voters, in a joint configuration.
  *
  *    version 1, without a membership change:  u8 1; a set
  *    version 2, during a membership change:   u8 2; a set; u8 1 = outgoing, 2 = target; second set

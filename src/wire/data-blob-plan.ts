@@ -17,7 +17,7 @@ import { ByteReader, badFrame } from './byte-reader.ts';
 import { ByteWriter } from './byte-writer.ts';
 import { MAX_DATA_BLOB_BYTES } from './data-blob.ts';
 
-/** The most bytes of an encoded `DataBlobPlan`: almost 4 MiB, so that it fits one batch of the log. */
+/** The maximum size of an encoded `DataBlobPlan`: just under 4 MiB, so that the plan fits in one batch of the log. */
 export const MAX_PLAN_BYTES = 4 * 1024 * 1024 - 4096;
 const STEP = { literal: 0, command: 1, dataBlob: 2, check: 3 } as const;
 

@@ -12,11 +12,12 @@ import { type Codec, list, struct, u32, u64 } from './codec.ts';
 
 /** The maximum size of one data blob: 64 MiB. */
 export const MAX_DATA_BLOB_BYTES = 64 * 1024 * 1024;
-/** The maximum number of data blobs in a cluster. A list of this many, together with a catalog, fits in one frame. */
+/** The maximum number of data blobs in a cluster. A list of this many data blobs and a catalog fit in one frame. */
 export const MAX_DATA_BLOBS = 2 ** 18;
 /**
- * A service writes a data blob first, and the state machine adopts it (makes it live) later. If this many further data
- * blobs are opened before the adoption, the data blob is abandoned. The archive relies on this limit.
+ * A service first writes a data blob, and the state machine later commits it, which makes it part of the state. If this
+ * many further data blobs are opened in between, the data blob is abandoned and can no longer be committed. The archive
+ * relies on this limit to narrow down which log entries can have committed a data blob.
  */
 export const MAX_LATER_DATA_BLOBS = 32;
 

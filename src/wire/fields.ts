@@ -59,7 +59,10 @@ const MAX_FILE_BYTES = 255;
 export const MAX_OVERRIDES = 8;
 
 const MODULE = {
-  /** A plain file name. A path is refused, because it could lead out of the directory of the current module. */
+  /**
+   * A plain file name. A worker may look for this file in the folder of its own module, so a path is refused: it could
+   * lead out of that folder.
+   */
   file: prose(MAX_FILE_BYTES).refuse('a module without a plain file name', (file) => /^\.{0,2}$|[/\\\0]/.test(file)),
   hash: UUID,
 };

@@ -15,7 +15,7 @@
  *    8 u8  type      9 u8 flags = 0     10 u16 reserved = 0
  *   12 u32 frameBytes: length of the whole frame
  *   16 u64 sublog = 0
- *   24 head, up to headBytes; then batches, up to frameBytes
+ *   24 head, up to headBytes; then the payload, up to frameBytes
  */
 
 import { crc32c } from '../base/addon/addon.ts';
@@ -137,7 +137,7 @@ export function readHead<Codecs extends Table>(
 export interface OpenFrame {
   readonly type: number;
   readonly head: ByteReader;
-  /** Encoded batches of log entries, as a view of the frame. Their checksums are not verified yet. */
+  /** The payload, such as encoded batches, as a view of the frame. Its checksums are not verified yet. */
   readonly batches: Uint8Array;
 }
 
@@ -170,8 +170,9 @@ export function finishFrame(writer: ByteWriter): Uint8Array {
 }
 
 /**
- * Finishes a frame that ends with a piece of a blob. With `hasHeadroom`, the header and head are written into the
- * memory in front of the piece, so that the piece is not copied.
+ * Finishes a frame that ends with a piece of a blob.
+ * @param hasHeadroom - True if the caller has left free memory in front of `piece`. The header and head are then
+ * written there, so that the piece is not copied.
  */
 export function finishFrameBefore(writer: ByteWriter, piece: Uint8Array, hasHeadroom = false): Uint8Array {
   finishHead(writer, piece.length);
@@ -205,9 +206,9 @@ export function openFrame(frame: Uint8Array): OpenFrame {
 }
 
 /**
- * Number of unused bytes in front of an encoded log batch. A leader writes a frame's header and head there, so that it
- * can send the batch without copying it. Only one frame per batch may use this space: a second frame could overwrite
- * the header of the first before the first is sent.
+ * The size of the headroom: the unused bytes in front of an encoded log batch. A leader writes a frame's header and
+ * head there, so that it can send the batch without copying it. Only one frame per batch may use this space: a second
+ * frame could overwrite the header of the first before the first is sent.
  */
 export const FRAME_HEADROOM_BYTES = 128;
 

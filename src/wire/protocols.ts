@@ -30,7 +30,10 @@ export const SINCE: {
   readonly errors: Since<ErrorCode>;
   /** A restore mark is the no-op that ends a restore. */
   readonly restoreMarks: number;
-  /** The `query` field of a code upgrade, and therefore also its `settings` field, which follows the query. */
+  /**
+   * The field `query` of a `codeUpgrade` request, and `dryRunResult` in the reply. This also covers the request's field
+   * `settings`, which can be sent only together with `query`.
+   */
   readonly dryRunQueries: number;
   /** Bundles that have settings. An older worker computes a different hash for such a bundle, and refuses to run it. */
   readonly machineSettings: number;
@@ -96,8 +99,8 @@ export function whyTooNew(protocol: number, message: Message | ClientRequest | C
 }
 
 /**
- * Downgrades log entries for a reader, such as a change feed, that speaks an older protocol version. The newer fields
- * of a configuration are removed, because such a reader needs only the members. A restore mark becomes a plain no-op.
+ * Downgrades log entries for a reader, such as a change feed, that speaks an older protocol version. Such a reader
+ * needs only the members of a configuration, so the newer fields are removed. A restore mark becomes a plain no-op.
  *
  * Never use this for a server, whose log must be identical to the logs of the other servers.
  */
@@ -121,6 +124,7 @@ export function inOldestProtocol(batch: Batch): Batch {
 export function replyIn(protocol: number, reply: ClientReply): ClientReply {
   const tooNew = whyTooNew(protocol, reply);
   if (tooNew === null) return withWireStatusNames(reply);
+  // A failure is too new only if the client does not know its code. Send an old code, with the real one in the message.
   if (reply.kind === 'failure') return { ...reply, code: 'IO_ERROR', message: `${reply.code}: ${reply.message}` };
   // `snapshotDescription` answers a request to take a snapshot, which has therefore been executed. All other replies
   // that can be too new answer requests that change nothing.

@@ -1,8 +1,8 @@
 /**
  * A read token lets a client read ranges of data blobs directly from a scribe, so that the data need not pass through a
  * worker. A worker creates the token. The token lists the ranges, and for each scribe a message authentication code
- * (MAC) of the ranges, computed with that scribe's key. The scribe checks its MAC, and replies with a single piece (see
- * blob.ts) that contains the blob blocks of all the ranges.
+ * (MAC) of the ranges, computed with that scribe's key. A scribe checks the MAC that is meant for it. It replies with a
+ * single piece (see blob.ts), which contains all blocks that the ranges touch.
  */
 import { createHmac } from 'node:crypto';
 import { MAX_SCRIBES } from '../core/limits.ts';

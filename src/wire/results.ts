@@ -139,7 +139,10 @@ export function withoutLargeResults(section: Uint8Array, count: number, maxBytes
 
 const NOTHING = new Uint8Array(0);
 
-/** Splits encoded results into one view for each of `parts`. Throws BAD_FRAME if there are more or fewer results. */
+/**
+ * Splits encoded results into consecutive views, one for each of `parts`, with that part's `count` results. Throws
+ * BAD_FRAME if the counts do not add up to the number of results.
+ */
 export function splitResults(section: Uint8Array, parts: readonly { readonly count: number }[]): Uint8Array[] {
   let end = 0;
   const cut = parts.map(({ count }) => {

@@ -16,7 +16,8 @@ export interface Snapshot extends SnapshotBase {
   /** Name of the state machine that made the snapshot, as `status` shows it. */
   readonly machine: string;
   /**
-   * The code that made the snapshot, and the only code that may continue from it. Null if no code upgrade was logged.
+   * The code that made the snapshot, and the only code that may continue from it. Null if the log had no code upgrade
+   * up to the snapshot.
    */
   readonly code: MachineCode | null;
   /** Number of blocks, each of at most SNAPSHOT_BLOCK_BYTES. */

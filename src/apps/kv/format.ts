@@ -28,7 +28,7 @@ export const ENTRY = {
 export const QUERY = {
   /** A list of read commands follows, which all see the same state. The result is an `Answer`. */
   commands: 1,
-  /** `u32 end` follows. The result is a `KeyPage`, as `u32 start` and a list of words. */
+  /** `u32 end` follows (see `encodeKeysQuery`). The result is a `KeyPage`, as `u32 start` and a list of words. */
   keys: 2,
 } as const;
 
@@ -146,8 +146,10 @@ export function decodeAnswer(answer: Uint8Array): Answer {
 }
 
 /**
- * Encodes a query for the page of keys before position `end`, by default for the last page. Deleting a key can move
- * other keys only towards the start. So a caller that pages backwards misses no key that exists throughout its walk.
+ * Encodes a query for the page of keys before position `end`, by default for the last page.
+ *
+ * A caller that reads the pages from last to first misses no key that exists the whole time. The reason is that a
+ * deletion can move other keys only to lower positions, so an unread key never moves into a page that was already read.
  */
 export function encodeKeysQuery(end = 0xffff_ffff): Buffer {
   const bytes = Buffer.alloc(5, QUERY.keys);

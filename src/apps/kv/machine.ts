@@ -24,8 +24,9 @@ export const KEY_VALUE_STORE = {
 const MAX_KEY_BYTES = 64 * 1024;
 const MAX_VALUE_BYTES = 1024 * 1024;
 /**
- * The limit is below 2^23, because from that size on a `Map` may refuse to grow. Whether it refuses depends on its past
- * deletions, so a worker that has restored a snapshot could behave differently from the other workers.
+ * The limit is below 2^23, because a `Map` with that many keys may refuse to grow. Whether it refuses depends on how
+ * many keys were deleted from it earlier. A worker that has restored a snapshot has not made those deletions, so it
+ * could accept a write that fails on the other workers.
  */
 const MAX_KEYS = 8_000_000;
 /**
@@ -35,8 +36,8 @@ const MAX_KEYS = 8_000_000;
 const ANSWER_BYTES = 1024 * 1024;
 const MAX_TRANSACTION_REPLY_BYTES = 2 * 1024 * 1024;
 /**
- * A pipeline stops before a read that would take its replies beyond this size. The limit is low, because one log batch
- * may hold 1000 pipelines.
+ * A pipeline also stops before a read that would take its replies beyond this size, and server.ts submits the rest
+ * again. The limit is low, because one log batch may hold 1000 pipelines, whose replies add up.
  */
 const PIPELINE_READ_BYTES = 16 * 1024;
 const SNAPSHOT_PIECE_BYTES = 64 * 1024;
@@ -125,8 +126,9 @@ function append(values: Values, key: string, tail: string): string {
   const value = before + tail;
   if (value.length > MAX_VALUE_BYTES)
     return resp.error(`ERR string exceeds maximum allowed size (${MAX_VALUE_BYTES} bytes)`);
-  // V8 keeps each appended string as a separate piece, which costs 32 bytes or more. To bound that overhead, the pieces
-  // are joined whenever the length passes a multiple of 2^shift, which is about 1/32 of the length, and at least 16.
+  // V8 keeps each appended string as a separate piece, which costs 32 bytes or more. To bound that overhead, join the
+  // pieces whenever the length passes a multiple of 2^shift. That step is about 1/32 of the length, but at least 16.
+  // For example, a value of 4 KiB is joined after every 256 bytes.
   const shift = Math.max(4, 27 - Math.clz32(value.length));
   const joins = value.length >> shift !== before.length >> shift;
   values.set(key, joins ? Buffer.from(value, 'latin1').toString('latin1') : value);

@@ -2,8 +2,9 @@
  * The TCP port on which a worker serves the key-value store (machine.ts) to Redis clients.
  *
  * Each request becomes a task (session.ts) in its connection's queue. A connection executes its tasks in rounds, one
- * round at a time: a round is a run of consecutive tasks that share one log entry or one query. For backpressure, the
- * port stops reading while too many tasks wait, and stops executing while the client does not read its replies.
+ * round at a time. A round is a run of consecutive tasks that go to the store together: as one log entry, or as one
+ * query if they only read. For backpressure, a connection stops reading while too many of its tasks wait, and stops
+ * executing while its client does not read the replies.
  *
  * The port has no passwords. On any address but loopback it therefore admits only clients with a certificate, unless
  * the worker is `insecure`.
@@ -40,8 +41,9 @@ const MAX_BYTES = 512 * 1024;
  */
 const TURN_BYTES = 128 * 1024;
 /**
- * The words of a request (the command's name and its arguments) are views into a socket buffer. They are copied if that
- * buffer is more than this many times as large as the tasks that were parsed from it. See `#detach`.
+ * The words of a request (the command's name and its arguments) are views into a socket buffer, so a small queued task
+ * can keep a large buffer alive. `#detach` therefore copies the words if the buffer is more than this many times the
+ * total size of the tasks that were parsed from it.
  */
 const MAX_PINNED_RATIO = 8;
 /** How long a write command may stay unanswered once its client has closed its sending side. See `#limitWait`. */
@@ -139,9 +141,9 @@ class Connection {
   readonly #waiting: Task[] = [];
   #waitingBytes = 0;
   /**
-   * The maximum number of tasks in the next round. The store stops a round early if the replies grow large, and the
-   * unanswered tasks must then be submitted again. To avoid submitting many tasks in vain, the limit then drops to
-   * twice the number of tasks that were answered.
+   * The maximum number of tasks in the next round. If the replies of a round grow large, the store answers only its
+   * first tasks, and the others must be submitted again. When that happens, this limit drops to twice the number of
+   * answered tasks, so that later rounds do not submit many tasks in vain.
    */
   #roundTasks = MAX_TASKS;
   #protocol = 2;
@@ -154,7 +156,8 @@ class Connection {
 
   /**
    * @param socket Must allow half-open connections.
-   * @param admit Called at the first request. It marks the connection as in use, so that a full port does not evict it.
+   * @param admit Called at the first request. A port that is at its connection limit evicts connections to make room
+   * for new ones, and `admit` exempts this connection from that.
    */
   constructor(socket: Socket, worker: RespServerOptions['worker'], status: () => WorkerStatus, admit: () => void) {
     this.#socket = socket;
@@ -176,7 +179,8 @@ class Connection {
 
   close(): void {
     this.#isClosing = true;
-    // Read and discard further input. A client that is blocked in sending requests may never get to read its replies.
+    // Read and discard further input. Otherwise a client that writes all its requests before it reads could block in a
+    // write, and never read its replies.
     this.#socket.resume();
     this.#wake();
   }
@@ -305,7 +309,8 @@ class Connection {
 
   /**
    * Dequeues the tasks of the next round. A round that begins with a read takes only reads, and needs no log entry. A
-   * round that begins with a write takes any task, but ends before a HELLO request that sets the protocol version.
+   * round that begins with a write takes tasks of any kind. But it ends before a HELLO request that sets the protocol
+   * version, because all replies of a round are sent in the same version.
    */
   #takeRound(): Task[] {
     const tasks: Task[] = [];

@@ -12,7 +12,7 @@ import { type Request, TooLarge } from '../resp/request-parser.ts';
 import { type Encoded, type Step, sizeOfStep, sizeOfWords, transactionOf, writeWords } from './format.ts';
 import { commandFor } from './machine.ts';
 
-/** A queued request, in the form of a step for the store to execute (format.ts). */
+/** A queued request. It is a step for the store to execute, which may already be encoded for the log (format.ts). */
 export type Task = (Step | Encoded) & {
   /** What the task does to the data. A write `grows` if it may add data. If memory is full, such writes are refused. */
   readonly effect: 'none' | 'reads' | 'grows' | 'shrinks';
@@ -56,9 +56,11 @@ export class Session {
     if (request instanceof TooLarge) return this.#refuse(resp.error(`ERR ${request.reason}`));
     const name = request[0]?.toString('latin1') ?? '';
     const command = commandFor(name, request.length);
-    // A string is an error reply: the store does not know the command, or the number of arguments is wrong.
+    // If the store does not know the command, or the number of arguments is wrong, `command` is an error reply. Send
+    // that reply unless the session handles the command itself.
     if (typeof command === 'string') return this.#control(name.toUpperCase(), request) ?? this.#refuse(command);
     const transaction = this.#transaction;
+    // The size of the log entry with this command. Outside a transaction, only the entry's kind byte precedes it.
     const bytes = (transaction?.bytes ?? 1) + sizeOfWords(request);
     if (bytes > MAX_ENTRY_BYTES)
       return this.#refuse(resp.error(`ERR this takes ${bytes} bytes in the log, the bound is ${MAX_ENTRY_BYTES}`));

@@ -28,7 +28,10 @@ const CROWDED_BYTES = 32 * 1024 * 1024;
 const MAX_UNCOMMITTED_BYTES = 1280 * 1024 * 1024;
 /** Pause before an entry is offered again to a log that had no room. */
 const RETRY_MILLIS = 2;
-/** A Redis server sends this to its replicas every ten seconds. A round with no other effects appends no entry. */
+/**
+ * The PING that a Redis server sends to its replicas every ten seconds. If it is the only effect of a round, it is not
+ * appended to the log.
+ */
 const HEARTBEAT = Buffer.from('*1\r\n$4\r\nping\r\n');
 
 export interface CommitBarrierOptions {
@@ -64,13 +67,14 @@ export interface CommitBarrierOptions {
 }
 
 /**
- * A request to copy or hash the server's state at a known place in the log. The barrier gives each mark a round of its
- * own, which ends exactly at the offset of that state.
+ * A request to copy or hash the server's state at a known place in the log. The copy or hash reflects the replication
+ * stream up to some offset. The barrier gives each mark a round of its own, which ends exactly at that offset.
  */
 export interface Mark {
   /**
    * Copies or hashes the server's state. Resolves with the offset in the replication stream that this state corresponds
-   * to, which is at least `min`. Resolves with null on failure.
+   * to, or with null on failure.
+   * @param min The lowest acceptable offset. The effects before it already belong to earlier rounds.
    */
   make(min: number): Promise<Marked | null>;
   /** Called when the effects up to the mark's offset are committed, before any later effect is committed. */
@@ -80,8 +84,8 @@ export interface Mark {
 interface Marked {
   readonly offset: number;
   /**
-   * Returns the state hash to log at `offset`, or null if there is nothing to log. Called after the effects up to
-   * `offset` have been passed to `repair.see`.
+   * Returns the state hash to log at `offset`, or null if there is nothing to log. It is called only after `repair.see`
+   * has got the effects up to `offset`, so that the hash can leave out the keys that await a repair.
    */
   readonly stateHash?: () => Uint8Array | null;
 }
@@ -106,7 +110,7 @@ export class CommitBarrier {
   /** The callbacks that release replies, collected for the next round. */
   #releases: (() => void)[] = [];
   readonly #marks: Mark[] = [];
-  /** The effects from the offset `#cut` to `#received`. They belong to no round yet. */
+  /** The effects that belong to no round yet. They begin at the offset `#cut`, and end at the offset `#received`. */
   #effects: Buffer[] = [];
   #cut: number;
   #received: number;
@@ -192,8 +196,9 @@ export class CommitBarrier {
     const releases = this.#releases;
     const mark = this.#marks.shift() ?? null;
     this.#releases = [];
-    // A mark gets a round of its own, and the replies go into the round after it. They cannot share the mark's round:
-    // the server may hand out a copy of its state that it began earlier, before the writes behind these replies.
+    // A mark gets a round of its own, and the replies go into the round after it. The mark's round may end too early
+    // for them: if the server is already making a copy of its state, it may hand out that copy, whose offset can lie
+    // before the writes that these replies show or acknowledge.
     const marked = mark === null ? null : await mark.make(this.#cut);
     if (marked !== null) await this.#begin(marked.offset, [], mark, marked.stateHash);
     await this.#begin(await this.#options.askOffset(), releases, null);

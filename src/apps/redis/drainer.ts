@@ -20,9 +20,9 @@ export interface Draining {
   /** Whether another client's write may cause a reply on this connection, as with `BRPOP` or a subscription. */
   readonly mayBeWoken: boolean;
   /**
-   * A counter that grows whenever replies arrive. It is null while requests wait to be written to the server, or while
-   * the worker has paused reading replies. If the drainer sees null, it forgets the connection without closing it. The
-   * connection must call `add` again when the bytes are flowing.
+   * A counter that grows whenever replies arrive. It is null while the connection is stalled: requests are waiting to
+   * be written to the server, or the worker has paused reading replies. The drainer forgets a stalled connection
+   * without closing it, so the connection must call `Drainer.add` again when the stall ends.
    */
   readonly progress: number | null;
   /** Closes the sending side of the connection to the server. */
@@ -66,15 +66,15 @@ export class Drainer {
       await this.#pass();
       if ([...this.#next].some(({ mayBeWoken }) => mayBeWoken)) this.#pause();
     }
-    // Writes may still be paused for a connection that has since closed without the drainer.
+    // Writes may still be paused for a connection that has since closed by itself, and was removed with `delete`.
     if (this.#isPaused) this.#control.retry(UNPAUSE).catch(this.#failed);
     this.#isPaused = false;
     this.#isRunning = false;
   }
 
   /**
-   * Ends the connections that get no reply during one round trip, which spans a turn of the server's event loop. Two
-   * earlier round trips let the server read the requests that the connections have already sent.
+   * Makes three round trips. The first two let the server read the requests that the connections have already sent. The
+   * third spans a turn of the server's event loop. The connections that get no reply during the third are ended.
    */
   async #pass(): Promise<void> {
     const wasPaused = this.#isPaused;

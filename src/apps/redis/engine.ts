@@ -198,7 +198,7 @@ export class RedisEngine implements Engine {
   async finish(): Promise<void> {
     // Closing the port cuts every connection that was not yet marked as authenticated with `admit`. A client without a
     // certificate is marked only when a reply shows that it has logged in. If its first command blocks, as `BRPOP`
-    // does, it has had no reply yet, and would lose that reply. So mark all routed connections first.
+    // does, it is still unmarked, and would lose the reply to that command. So mark all routed connections first.
     for (const socket of this.#sockets) if (this.#routed.has(socket)) this.#port?.admit(socket);
     void this.#port?.close();
     this.#router.close();
@@ -302,8 +302,8 @@ const REPLIES_BEFORE_LOGIN = /^(?:-|\+R|\+$)/;
  * Detects from a Redis server's replies that a client has logged in. Returns a function that must be given all replies
  * of one connection. That function calls `known` once, when the client has logged in.
  *
- * Before a login, every reply is a single line: an error, or `+RESET`. Any other reply therefore shows a login. The
- * reply to `QUIT` is the one exception, and is harmless because the connection then ends.
+ * Before a login, every reply is a single line: an error, or `+RESET`. Any other reply is therefore taken as a login.
+ * That is wrong only for the reply to `QUIT`, which does no harm because the connection then ends.
  */
 export function watchForLogin(known: () => void): (replies: Buffer) => void {
   let isKnown = false;

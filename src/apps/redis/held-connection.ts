@@ -10,13 +10,11 @@ import { readRequests } from '../../net/request-reader.ts';
 import type { CommitBarrier } from './commit-barrier.ts';
 import type { Drainer, Draining } from './drainer.ts';
 
-/**
- * When this many bytes of replies are held for one client, the proxy stops reading its further replies from the server.
- */
+/** When this many bytes of replies are held for a client, the proxy stops reading more of them from the server. */
 const MAX_HELD_BYTES = 1024 * 1024;
 /**
- * Matches the BUSY errors with which the server refuses commands while a script is running. The barrier releases
- * nothing until the script ends, but clients need these errors to learn that they can kill the script. So the errors
+ * Matches the BUSY errors with which the server refuses commands while a script is running. The commit barrier releases
+ * no replies until the script ends, but clients need these errors to learn that they can kill the script. So the errors
  * bypass the barrier. That is safe: a refused command was not executed, so there is nothing to commit.
  */
 const BUSY =
@@ -24,9 +22,9 @@ const BUSY =
 const MAX_BUSY_BYTES = 4096;
 const MINUS = 0x2d;
 /**
- * Matches blocking commands and subscriptions, whose replies can be triggered by another client's write. The drainer
- * must know whether a closing connection may be waiting in such a command (`mayBeWoken`). Only the last MAX_KEPT_BYTES
- * of the client's last chunk of requests are searched.
+ * Matches blocking commands and subscriptions, whose replies can be triggered by another client's write. Before the
+ * drainer closes a connection, it must know whether the client may be waiting in such a command (`mayBeWoken`). To find
+ * out, the proxy searches the last MAX_KEPT_BYTES of the client's last chunk of requests for this pattern.
  */
 const WAITS =
   /(?:^|\*\d+\r\n\$\d+\r\n)(?:B[LR]POP|BRPOPLPUSH|BLMOVE|B[LZ]MPOP|BZPOPM(?:IN|AX)|XREAD(?:GROUP)?|[PS]?SUBSCRIBE)\s/i;
@@ -70,9 +68,9 @@ export class HeldConnection implements Draining {
   #lastRequests: Buffer | null = null;
   #mayBeWoken = false;
   /**
-   * `draining` follows when the client has finished sending, and `stopping` when `stop` is called. In both, no more
-   * requests are forwarded. In `stopping`, the proxy also keeps reading replies from the server, no matter how slowly
-   * the client reads them.
+   * The state becomes `draining` when the client has finished sending, and `stopping` when `stop` is called. In both
+   * states, no more requests are forwarded. In `stopping`, the proxy also keeps reading replies from the server, no
+   * matter how slowly the client reads them.
    */
   #state: 'open' | 'draining' | 'stopping' = 'open';
   #isServerPaused = false;
@@ -135,8 +133,8 @@ export class HeldConnection implements Draining {
   stop(): void {
     this.#finish();
     this.#state = 'stopping';
-    // Assume that the client waits in a blocking command. This makes the drainer pause all writes, which is harmless
-    // when all connections stop.
+    // Assume that the client waits in a blocking command. This makes the drainer pause all writes on the server, which
+    // is harmless here, because the other connections are being stopped too.
     this.#mayBeWoken = true;
     this.#readReplies();
     this.#drain();
@@ -155,7 +153,8 @@ export class HeldConnection implements Draining {
     this.#mayBeWoken = WAITS.test(this.#lastRequests?.toString('latin1') ?? '');
     // Keep reading and discard the input, because some clients read no replies until they have written all requests.
     this.#client.resume();
-    // The callback of an empty write runs when all earlier requests are written.
+    // The drainer forgets a connection that has unwritten requests, so add this one again once they are written. The
+    // callback of an empty write runs at that moment.
     if (this.#server.writableLength > 0) this.#server.write(NOTHING, () => this.#drain());
     this.#drain();
   }

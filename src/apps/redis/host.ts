@@ -236,7 +236,8 @@ export class RedisHost implements EngineServer {
 
   /**
    * Whether the server may become the primary now. An entry of this worker's own term as leader must have been applied,
-   * because only then is it certain that no entry of an earlier term will follow.
+   * because only then is it certain that no entry of an earlier term will follow. The entry that names this engine as
+   * the log's owner must have been applied too (`isNamed`), because no effect can be appended before that.
    */
   get #mayTakeOver(): boolean {
     const term = this.#log?.leadingTerm() ?? null;
@@ -277,8 +278,9 @@ export class RedisHost implements EngineServer {
     const feed = await Feed.resume(this.control, primary.barrier.committedOffset);
     if (feed === null) throw new Error('the Redis server has executed commands that were never committed');
     this.#role = feed;
-    // The audit must ignore the server's time as the primary. Its writes and errors in that role are no divergence,
-    // because the other servers have copied its data. So read the audit's counters once, and discard the result.
+    // The audit must not count the writes and errors from the server's time as the primary. They are no divergence,
+    // because the other servers have copied the primary's data. So let the audit read Redis's counters once, which
+    // gives it a new baseline, and discard its verdict.
     this.#audit.fed();
     await this.#audit.isUntouched();
     this.#audit.hasRefused = false;
@@ -287,7 +289,8 @@ export class RedisHost implements EngineServer {
 
   /** Begins a copy of the server's state. Resolves with the copy and the last log entry that it includes. */
   async #dump(): Promise<readonly [Dump, SnapshotBase]> {
-    // Wrap `dumped` in an object. Otherwise its rejection would fail the turn, and the server would count as dead.
+    // The turn returns the promise `dumped` inside an object, so that `#inTurn` does not await it. Otherwise a failed
+    // copy would fail the turn, and the server would count as dead.
     const { dumped } = await this.#inTurn(async () => {
       const role = this.#role;
       // A primary's copy includes entries that are not applied yet, and is ready only once later turns have applied

@@ -1,6 +1,6 @@
 /**
- * The leader's Redis server while it executes the commands of clients, for one term. host.ts creates a `Primary` when
- * the worker becomes the leader.
+ * A `Primary` manages the leader's Redis server for one term, during which that server executes the commands of
+ * clients. host.ts creates it when the worker becomes the leader.
  *
  * A client must not get a reply before its write is durable. So the server's replication stream (its "effects") flows
  * into a `CommitBarrier`, which appends the stream to the log. Each client gets a `HeldConnection`, which holds back
@@ -69,8 +69,8 @@ export class Primary {
       append: (entry) => log.append(term, entry),
       appendStateHash: (hashes) => log.appendStateHash(term, hashes),
       // The barrier calls `confirm` to check that this worker still leads. If another worker has become the leader,
-      // `catchUp` applies that worker's entries before it resolves. Applying them closes this primary, so the barrier
-      // releases no stale reply.
+      // `catchUp` applies that worker's entries before it resolves, and applying them closes this primary. So the
+      // barrier has ended before it could release a stale reply.
       confirm: () => log.catchUp(),
       committed: (offset) => this.#stream.committed(offset),
       dropped: () => this.dropClients(),
@@ -108,8 +108,9 @@ export class Primary {
   /**
    * Copies the server's state, and finds the position in the log to which the copy belongs. Resolves with the copy and
    * the result of `place`.
-   * @param place - Returns the current position in the log. The copy may contain effects that are not committed yet.
-   * So `place` is called only when all effects in the copy are committed, and before any later effect is committed.
+   * @param place - Returns the current position in the log. It is called at the moment when the committed log matches
+   * the copy: all effects in the copy are committed, and no later effect is. That moment may come after the copy was
+   * made, because the server executes commands before their effects are committed.
    */
   dump<Place>(place: () => Place): Promise<readonly [Dump, Place]> {
     return new Promise((resolve, reject) => {

@@ -31,8 +31,8 @@ type Source = Pick<RedisHost, 'serving' | 'leads' | 'otherLeader'>;
 export interface Caller {
   /**
    * True if the client has shown no certificate, and so must log in with a password. Such a client is forwarded only if
-   * the leader's port asks for passwords. Otherwise it would get in on this worker's certificate, which is the only one
-   * that the leader sees on a forwarded connection.
+   * the leader's port asks for passwords. On a forwarded connection, the leader sees this worker's certificate, so a
+   * port without passwords would admit the client without any login.
    */
   readonly needsPassword: boolean;
   /** Called with all replies that the client gets. */
@@ -62,7 +62,7 @@ export class Router {
   #isClosed = false;
   #cancelRetry: (() => void) | null = null;
 
-  /** `source` returns the host of the worker's current Redis server, or null while there is none. */
+  /** `source` returns the `RedisHost` that controls this worker's current Redis server, or null while there is none. */
   constructor(access: Access, source: () => Source | null) {
     this.#access = access;
     this.#source = source;
@@ -186,7 +186,10 @@ class ForwardedConnection {
     });
   }
 
-  /** Forwards no more requests. The leader then answers the executed requests, cancels the blocked ones, and closes. */
+  /**
+   * Forwards no more requests. The leader then answers the requests that it has executed, cancels those that wait in a
+   * blocking command such as BLPOP, and closes the connection.
+   */
   finish(): void {
     this.#leader.end();
     this.#client.resume(); // discard further input, because a client may not read until it has written everything
@@ -209,9 +212,9 @@ class ForwardedConnection {
 
 /** How long the first request of a client waits for a leader. */
 const WAIT_MILLIS = 5000;
-/** The time within which a known, healthy leader can be reached. */
+/** How long a client that may have disconnected waits for a leader. It is enough to reach a known, healthy leader. */
 const AT_ONCE_MILLIS = 500;
-/** Once all waiting clients of this process together have buffered more than this, any that sends more is paused. */
+/** Limit on the bytes that all waiting clients together have buffered. Above it, a client that sends more is paused. */
 const MAX_BYTES = 64 * 1024 * 1024;
 const NO_LEADER = resp.error('CLUSTERDOWN no leader can be reached; the command was not executed, connect again later');
 
@@ -225,7 +228,10 @@ class WaitingClient {
   readonly #socket: Socket;
   readonly #since = systemClock.now();
   #requests: Buffer[] = [];
-  /** True if the first attempt found no leader, or if the requests may have arrived while this process was stalled. */
+  /**
+   * True if the first attempt to route this client reached no leader. Also true if the requests may be old, because
+   * they may have arrived while this process was stalled. See `isOverdue`.
+   */
   #isDelayed = mayBeOld();
 
   constructor(socket: Socket, first: Buffer) {

@@ -9,8 +9,8 @@ import type { Socket } from 'node:net';
 
 type Parser<Reply> = (take: (reply: Reply) => void, failed: (error: Error) => void) => (bytes: Buffer) => void;
 /**
- * A call of `send` may hold several commands, and rejects if any of their replies is an error. This function creates
- * the error to reject with, from the first error reply and its position among the replies.
+ * Creates the error with which `RespConnection.send` rejects if the server answers any of its commands with an error.
+ * `reply` is the first error reply, and `position` is its position among the replies of that call.
  */
 type Refusal = (reply: Error, position: number) => Error;
 

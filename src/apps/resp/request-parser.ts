@@ -40,7 +40,9 @@ const MAX_LENGTH_LINE = 32;
 const MAX_DECLARED_WORDS = 2 ** 31 - 1;
 const MAX_DECLARED_BYTES = 512 * 1024 * 1024;
 
-/** In a log entry, each word is preceded by its length in this many bytes. They count towards MAX_REQUEST_BYTES. */
+/**
+ * The key-value store logs each word with a length field of this size. These fields count towards MAX_REQUEST_BYTES.
+ */
 const WORD_HEADER_BYTES = 4;
 
 const EMPTY: Buffer = Buffer.alloc(0);

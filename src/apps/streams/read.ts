@@ -26,9 +26,10 @@ import type { StreamStore } from './store.ts';
  */
 const LONG_POLL_SECONDS = { default: 30, max: 60 };
 /**
- * The time limit for measuring a body. If a response needs a `Content-Length`, as in HTTP/1.0, its records are read
- * twice: first to measure them, and then to send them. The response includes only the records that were measured in
- * time. No header is sent until then, so the limit is half of nginx's default timeout for response headers.
+ * The time limit for measuring the length of a response's body. If a response needs a `Content-Length`, as in HTTP/1.0,
+ * its records are read twice: first to measure them, and then to send them. The response includes only the records that
+ * were measured within this time. No header can be sent while measuring, so a proxy must not time out first: the limit
+ * is half of nginx's default timeout for response headers.
  */
 const MEASURING_MILLIS = 30_000;
 /** The most records requested in one page. The store also ends a page at one mebibyte. */
@@ -116,9 +117,9 @@ export class Reader {
   }
 
   /**
-   * Answers a catch-up read with all records up to the current end of the stream. One page would not be enough, because
-   * the standard clients send only one request unless they make a live read. To bound memory, the next page is read
-   * only after the client has taken the previous page.
+   * Answers a catch-up read with all records up to the current end of the stream, in one response. The standard clients
+   * send only one request for such a read, so they would miss whatever the response left out. To bound memory, the next
+   * page is read only after the client has taken the previous page.
    */
   async #catchUp(exchange: Exchange, request: ReadRequest): Promise<void> {
     const [stream, first] = await this.#first(exchange, request);
@@ -469,8 +470,8 @@ export class Chunk implements Span {
   }
 
   /**
-   * Returns this chunk's part of a larger body that holds the records from `start` up to `end`. The part's length does
-   * not depend on `end`. So the lengths that `measure` has added up stay valid if it then picks an earlier `end`.
+   * Returns this chunk's part of a larger body that holds the records from `start` up to `end`. The part's length must
+   * not depend on `end`, because `measure` adds up the lengths of the parts first, and may then pick an earlier `end`.
    */
   asPartOf(start: number, end: number): Uint8Array {
     if (mediaTypeOf(this.stream.contentType) !== JSON_TYPE) return this.body;
@@ -515,9 +516,11 @@ const SPACE = 0x20;
 const NEXT_LINE = Buffer.from('\ndata:');
 
 /**
- * Copies `text` into `into` as the data of a server-sent event, starting a new `data:` line at each line break. Returns
- * the length in bytes; with `into` null, it only measures. It works on bytes, because a text may have millions of
- * lines. Clients drop one space after the colon, so a line that begins with a space gets a second space.
+ * Copies `text` into `into` as the data of a server-sent event, starting a new `data:` line at each line break. Clients
+ * drop one space after that colon, so a line that begins with a space gets a second space. Returns the length of the
+ * result in bytes. If `into` is null, it only computes that length.
+ *
+ * It copies byte by byte instead of splitting the text into strings, because a text may have millions of lines.
  */
 function copyLines(text: Uint8Array, into: Uint8Array | null): number {
   let length = 0;

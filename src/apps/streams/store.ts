@@ -30,8 +30,8 @@ interface Waiter {
 }
 
 /**
- * The deadline of one write. Until then, the worker's session resends the write, and the cluster applies it at most
- * once.
+ * The deadline of one write. Until the deadline, the write is resent within its client session, which ensures that the
+ * cluster applies it at most once.
  */
 const WRITE_MILLIS = 300_000;
 const READ_MILLIS = 10_000;
@@ -44,8 +44,8 @@ const MAX_PENDING_BYTES = 96 * 1024 * 1024;
 /** The estimated memory that each pending operation and record takes beyond its data. */
 const OVERHEAD_BYTES = { operation: 1024, record: 128 };
 /**
- * The maximum number of operations in one command. A command that is resent gets the result that the client session
- * has kept, but a session keeps only results of up to 64 KiB. The answers to this many operations always fit.
+ * The maximum number of operations in one command. The client session keeps a command's result in case the command is
+ * resent, but only if the result has at most 64 KiB. The answers to this many operations always fit into that size.
  */
 const MAX_BATCHED_OPERATIONS = 1900;
 const MAX_REMEMBERED_RENEWALS = 10_000;
@@ -58,10 +58,12 @@ export class StreamStore {
   readonly #pages: PageFetcher;
   /**
    * This worker's last TTL renewal of each stream, by stream id. Every read must renew the TTL, but a renewal is a
-   * write. So a stream lives a little beyond its TTL (`graceMillis`), and all reads before `until` share one renewal.
+   * write. To save writes, all reads before `until` share one renewal. A stream lives `graceMillis` beyond its TTL, so
+   * that it still lasts a full TTL after the last of these reads.
    */
   readonly #renewals = new Map<number, { readonly until: number; readonly answer: Promise<Answer> }>();
   readonly #closing = new AbortController();
+  /** The operations of the current turn that will be sent together: the promise that they await, and their number. */
   #turn: { readonly end: Promise<void>; count: number } | null = null;
   #pendingBytes = 0;
 

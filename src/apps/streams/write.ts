@@ -176,9 +176,11 @@ export class Creator {
   }
 
   /**
-   * Submits the operation that creates a stream or a fork. Forks are submitted one at a time, because each takes memory
-   * for a copy of those records of its source that are not yet flushed to a data blob. While too many records await a
-   * flush, the state machine refuses a fork, and this method retries it.
+   * Submits the operation that creates a stream or a fork.
+   *
+   * A fork takes memory, because it copies the source's records that are not yet flushed to a data blob. So forks are
+   * submitted one at a time. The state machine refuses a fork while too many records await a flush, and this method
+   * then retries it.
    */
   #apply(operation: CreateStream, exchange: Exchange): Promise<Answer> {
     if (operation.fork === null) return this.#store.apply(operation, exchange);
@@ -227,8 +229,9 @@ async function planFork(store: StreamStore, exchange: Exchange, path: string): P
   if (wantedType !== undefined && mediaTypeOf(wantedType) !== mediaType)
     throw new Refusal(409, `a fork must have the content type of its source, ${contentType}`);
   const index = forkIndex(source, position);
-  // The sub-offset says how much the fork also takes from after the offset. In a JSON stream, it counts whole records.
-  // In other streams, it counts bytes of the record at the offset, and those bytes become a new record of the fork.
+  // The fork takes the source's records before `index`, and then `subOffset` more units. In a JSON stream, the units
+  // are whole records. In other streams, they are the first bytes of the record at `index`, which become a new record
+  // of the fork.
   const lastIndex = index - 1 + (mediaType === JSON_TYPE ? subOffset : 0);
   if (lastIndex >= source.nextIndex) throw overshoot();
   const part =

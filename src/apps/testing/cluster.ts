@@ -50,12 +50,14 @@ export interface TestClock {
   /**
    * Moves the time forward by whole milliseconds, and resolves when all timers that are due by then have fired. The
    * clock stops at each due time on the way, and writes a log entry there. So a timer that sets itself again can fire
-   * several times. At the end, it wakes the services whose `wakeAt` time has come, and the consumers whose records are
-   * due. It does not wait for those services and consumers.
+   * several times.
+   *
+   * At the end, `advance` wakes each service whose time has come (see `worker.wakeAt`), and each consumer whose records
+   * are due. It does not wait for those services and consumers.
    * @example await cluster.clock.advance(60_000);
    * @throws BAD_OPTION, CLOSED; STATE_MACHINE_FAILED if timers set each other without delay for 1,000 entries;
-   * COMMAND_FAILED, with the timer's error, if a timer has thrown since the last call. After an error, the clock stays
-   * at the time that it has reached, and can be advanced again.
+   * COMMAND_FAILED, with the timer's error, if a timer has thrown since the previous `advance`. After an error, the
+   * clock stays at the time that it has reached, and can be advanced again.
    */
   advance(millis: number): Promise<void>;
 }
@@ -208,7 +210,7 @@ class OneAtATime {
 const FIRE = Uint8Array.of(FIRE_TIMERS);
 /**
  * Timers that set each other without delay would keep the time from advancing, so `fireAllDue` limits how many log
- * entries it writes. The limit is this number plus the entries needed to fire the timers that were already pending.
+ * entries it writes. It may write the entries needed to fire the timers that were already pending, plus this many.
  */
 const MAX_CHAIN_ENTRIES = 1000;
 /** Timers cannot fire while too many records of named logs are unflushed. This is the pause before the next try. */
@@ -227,8 +229,8 @@ class MovableClock {
   readonly #startedAt: number | null;
   #advancedMillis = 0;
   /**
-   * For each pending `source.setTimer`, a function that runs its callback early. A service waits for a log timestamp
-   * with such a timer. The timer counts real time, so `advance` must wake it after the clock has jumped.
+   * One function for each pending timeout of `source.setTimer` (below), which makes that timeout fire now. Services use
+   * these timeouts to wait for a log timestamp. They count real time, so `advance` fires them after the clock jumps.
    */
   readonly #sleepers = new Set<() => void>();
 

@@ -93,8 +93,9 @@ export class Servers {
         return statuses.every(({ code }) => code === next.bundle.hash) || undefined;
       });
     } catch (error) {
-      // CODE_MISSING means that the new machine has another name than the one that the log belongs to. Only the
-      // restarted worker is affected, and the other still serves. Clear `#failure`, or it would make `#roll` reject.
+      // CODE_MISSING means that the log belongs to a machine with a different name than the new one. That affects only
+      // the restarted worker, and the other worker still serves. If `#watch` has recorded this error in `#failure`,
+      // clear it, or the `#roll` back to the old release would reject with it too.
       const isOtherMachine = isScriptoriumError(error) && error.code === 'CODE_MISSING';
       if (isOtherMachine) this.#failure = null;
       await this.#roll(old);
@@ -102,7 +103,7 @@ export class Servers {
     }
   }
 
-  /** Makes every operation that waits for the servers reject with CLOSED, so that `close` need not wait for it. */
+  /** Makes all waiting operations, such as a deploy, reject with CLOSED, so that the test cluster can close at once. */
   interrupt(): void {
     this.#failure = { cause: new ScriptoriumError('CLOSED', 'the test cluster was closed', { outcome: 'unknown' }) };
   }

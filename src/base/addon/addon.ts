@@ -121,7 +121,7 @@ export interface NativeLink {
   readonly id: number;
 }
 
-/** The TLS state of one connection. `exchange` decrypts the bytes that `arrived` and encrypts the bytes `toSend`. */
+/** The TLS state of one connection. `exchange` decrypts the bytes in `arrived`, and encrypts those in `toSend`. */
 export interface NativeTlsSession {
   exchange(
     arrived: Uint8Array,

@@ -40,7 +40,7 @@ export interface IndexTerm {
 /** The Raft state that a scribe must store durably: its current term, and its vote in that term. */
 export interface HardState {
   readonly term: number;
-  /** Incarnation (id of the worker process) that got this scribe's vote in `term`. Null if the scribe has not voted. */
+  /** The incarnation (the id of one start of a worker) that got this scribe's vote in `term`; null if none did. */
   readonly votedFor: string | null;
 }
 
@@ -108,7 +108,10 @@ export interface RecoveryReport {
   readonly tornBytes: number;
   /** Number of valid blocks in the data that recovery dropped. */
   readonly droppedBlocks: number;
-  /** True if the last block holds no new data, as when the journal was idle or closed before its process exited. */
+  /**
+   * True if the last block has only seal, base or footer records, which hold no new data. This is the case if the
+   * journal was idle or closed before its process exited.
+   */
   readonly sealed: boolean;
   /** Number of damaged blocks that recovery kept, because the damage is limited to some of their batches. */
   readonly damagedBlocks: number;
@@ -183,7 +186,7 @@ export interface Cut extends CutPlace {
     readonly votes: boolean;
     /** Numbers of the logs whose value (see `setValue`) would revert to an earlier value. */
     readonly values: readonly number[];
-    /** Numbers of the logs that would lose a `truncateSuffix`, so that truncated entries may reappear. */
+    /** Numbers of the logs in which a `truncateSuffix` would be undone, so that truncated entries may reappear. */
     readonly cuts: readonly number[];
     /** Names of the journal files from which a repair would remove data. */
     readonly segments: readonly string[];

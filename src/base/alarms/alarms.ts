@@ -30,8 +30,8 @@ export type Severity = 'bad' | 'warning';
  */
 export interface AlarmKind {
   /**
-   * The name of the kind, which stays the same when the problem gets worse. The metric `scriptorium_alarms` has this
-   * name as a label.
+   * The name of the kind. It stays the same even if the severity changes. The metric `scriptorium_alarms` has this name
+   * as a label.
    */
   readonly code: string;
   /** How serious the problem is. While an alarm is `bad`, `scriptorium status` fails. */
@@ -41,8 +41,8 @@ export interface AlarmKind {
   /** What an operator should do, as a clause without a full stop. */
   readonly remedy: string;
   /**
-   * Whether the subject of the alarm is the `server` that raises it, or the whole `cluster`. Alarms about the cluster
-   * are ignored if they come from a deposed leader that still believes that it leads.
+   * Whether the subject of the alarm is the `server` that raises it, or the whole `cluster`. The health checker ignores
+   * alarms about the cluster if they come from a deposed leader that still believes that it leads.
    * @defaultValue `server`
    */
   readonly scope?: 'cluster' | 'server';
@@ -66,7 +66,7 @@ export interface Alarm extends Omit<AlarmKind, 'scope'> {
   readonly sinceMillis: number | null;
   /** The server in whose row the dashboard shows the alarm, such as `scribe a`. The health checker sets it. */
   readonly server?: string;
-  /** What that row shows as the state of the server, in a word or two. The health checker sets it. */
+  /** The server's state as the dashboard shows it, in a word or two. The health checker sets it. */
   readonly state?: string;
 }
 
@@ -122,7 +122,7 @@ interface Shared {
   readonly raised: Map<string, Map<string, Raised>>;
   /** Every kind that was ever raised or cleared, by code. */
   readonly knownKinds: Map<string, AlarmKind>;
-  /** The subject of the alarms that are not about the cluster. */
+  /** The server's name, such as `scribe a`. It is the subject of every alarm that is not about the cluster. */
   server: string;
 }
 

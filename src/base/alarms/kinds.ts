@@ -5,8 +5,8 @@
 import type { AlarmKind } from './alarms.ts';
 
 /**
- * How long the alarm for a minor event lasts (the option `forMillis` of `Alarms.raise`). An alerting rule fires only
- * after an alarm has lasted for some minutes, so it fires for such an alarm only if the event keeps recurring.
+ * How long the alarm for a minor event lasts (the option `forMillis` of `Alarms.raise`). Monitoring alerts only on an
+ * alarm that has lasted for some minutes, so a minor event causes an alert only if it keeps recurring.
  */
 export const RECURRING_MILLIS = 60_000;
 /** How long an alarm for a serious event lasts. This is long enough for monitoring to alert on a single event. */

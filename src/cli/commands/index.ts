@@ -1,5 +1,5 @@
 /**
- * The list of all `scriptorium` commands by their first word, with the headings and in the order of `--help`.
+ * Lists all `scriptorium` commands by their first word. `--help` shows them under these headings and in this order.
  *
  * A command's module is imported only when the command is called, which keeps the start of the process fast. The
  * commands of a service, such as named logs or the archive, are in cli/services.

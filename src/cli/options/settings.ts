@@ -21,7 +21,10 @@ export interface Sources {
 
 export interface Resolved<O extends Options> {
   readonly settings: Settings<O>;
-  /** Option name → source of the value: `flag`, name of the environment variable, settings file, or `default`. */
+  /**
+   * Where the value of each option came from, by option name: `flag`, the name of the environment variable, the path of
+   * the settings file, or `default`.
+   */
   readonly origins: Readonly<Record<string, string>>;
 }
 
@@ -50,8 +53,9 @@ function readToml(path: string): Record<string, unknown> {
 }
 
 /**
- * Returns the value of `key` in the table `command` of a settings file. Returns undefined if the file or the key is
- * missing, or if the value is not a string. A wrong type is reported only when `command` itself runs.
+ * Returns the value of `key` in the table `command` of a settings file, so that one command can look at a setting of
+ * another. Returns undefined if the file or the key is missing, or if the value is not a string. The value is not
+ * validated here, but when `command` itself runs.
  */
 export function textInFile(path: string, command: string, key: string): string | undefined {
   const table = existsSync(path) ? readToml(path)[command] : undefined;

@@ -14,8 +14,8 @@
  * - It copies entries from other scribes, when it is far behind (fetch.ts) or its disk is damaged (repair.ts).
  *
  * Most appends never reach `step`. While the scribe simply follows its leader, the driver hands the leader's link to
- * native code, the fast path. `grant` gives the core's state to the fast path, and `absorb` later updates the core with
- * the fast path's progress.
+ * native code, the fast path. The method `grant` gives the core's state to the fast path, and the method `absorb` later
+ * updates the core with the fast path's progress.
  *
  * Guarantees:
  * - Term and vote are durable before the scribe sends a message that depends on them (R3).
@@ -118,7 +118,7 @@ export class ScribeCore {
     this.#commit = start.commit.index < start.logStart.index ? start.logStart : start.commit;
     this.#now = now;
     // The scribe may have crashed after storing a snapshot but before dropping the entries it covers, so drop them now.
-    // Whether the scribe may store that snapshot (`mayStore`) was already checked before the crash.
+    // There is no need to check `mayStore` here: it was checked before the snapshot was stored.
     if (start.snapshot !== null) this.#dropCovered(start.snapshot);
   }
 
@@ -144,12 +144,12 @@ export class ScribeCore {
   get membershipState(): MembershipState {
     return this.#membership.membershipState;
   }
-  /** True if this scribe may store entries and snapshots. It may only if it is a member or is joining (R26). */
+  /** True if this scribe may store entries and snapshots, which requires that it is a member or is joining (R26). */
   get mayStore(): boolean {
     return this.#membership.mayStore;
   }
   /**
-   * True if the scribe accepts this snapshot as the new start of its log. Among others, it refuses a snapshot that ends
+   * True if the scribe accepts this snapshot as the new start of its log. For example, it refuses a snapshot that ends
    * before the current start of the log, or that contradicts a committed entry.
    */
   takes({ id }: SnapshotBase): boolean {
@@ -165,8 +165,8 @@ export class ScribeCore {
     return leader?.linked === true ? leader.identity : null;
   }
   /**
-   * The scribe's progress in following the leader, or null if it has no link to a leader. `agreed` is the last index
-   * that the scribe may acknowledge.
+   * The scribe's progress in following the leader, or null if it has no link to a leader. The field `agreed` is the
+   * last index that the scribe may acknowledge.
    */
   get following():
     | (Pick<Leader, 'lastMessageAt' | 'leaderTimeoutMillis' | 'commit'> & { readonly agreed: Index })
@@ -201,7 +201,11 @@ export class ScribeCore {
     return isBusy || !this.#hardState.isDurable ? null : leader;
   }
 
-  /** Returns the state from which the fast path starts. `unfinished` lists the writes that are not durable yet. */
+  /**
+   * Returns the state from which the fast path starts.
+   * @param unfinished The writes that are not durable yet. Each has the number that the core gave it (`write`, see
+   *   log.ts) and the number that the journal gave it (`writeSequence`).
+   */
   grant(leader: Readonly<Leader>, unfinished: readonly { write: number; writeSequence: number }[]): FastPathGrant {
     assert(leader === this.#currentLeader.leader, 'the fast path serves the current leader');
     assert(this.#hardState.isDurable, 'the fast path starts only when term and vote are durable');
@@ -222,7 +226,8 @@ export class ScribeCore {
 
   /**
    * Updates the core with what the fast path has done, as if the core had done it. Call it before the next step.
-   * @param progress The fast path's report. Its writes get the next write numbers of the core, in order (see log.ts).
+   * @param progress The fast path's report. The core numbers its own writes 1, 2, 3 … (see log.ts), and the writes in
+   *   this report get the next numbers, in order.
    * @param durableWrite The write number up to which all writes are durable, including those in `progress`.
    * @param now The current time. It must not be earlier than the time at which the fast path made its report.
    */
@@ -456,7 +461,8 @@ export class ScribeCore {
     const identity = this.#workerOf(from);
     if (identity?.incarnation !== message.incarnation || this.#rejectsFarTerm(message.term, identity)) return null;
     if (!this.#membership.mayStore) {
-      // If this scribe cannot read its configuration, the probe reply says so, and the leader sends a copy (R29).
+      // If this scribe cannot read its configuration, it says so in an unrequested probe reply. The leader then sends
+      // a copy of the configuration (R29).
       if (this.#membership.needsConfiguration) this.#send(from, this.#answerProbe(0));
       return null;
     }
@@ -534,18 +540,18 @@ export class ScribeCore {
   }
 
   /**
-   * Drops the entries that a stored snapshot covers. If the log contradicts the snapshot, the whole log is dropped,
-   * because a snapshot covers only committed entries.
+   * Drops the entries that a stored snapshot covers. If the log contradicts the snapshot, the whole log is dropped: a
+   * snapshot covers only committed entries, so it is the log that is wrong.
    */
   #dropCovered(snapshot: SnapshotBase): void {
     const { id } = snapshot;
     if (id.index < this.#log.terms.base.index) return;
-    // Adopt the snapshot's term, so that leaders of earlier terms are refused. Their logs may lack its entries.
+    // Adopt the snapshot's term, so that leaders of earlier terms are refused. They may lack entries that it covers.
     if (id.term > this.#hardState.current.term) this.#adopt({ term: id.term, votedFor: null });
     if (id.index > this.#commit.index) this.#commit = id;
     this.#log.startAfter(snapshot);
-    // If the log was dropped although it matched the leader's beyond the snapshot, then the leader or the snapshot is
-    // faulty. The matched entries are gone, so they must not be acknowledged.
+    // `startAfter` may have dropped the whole log, including entries after the snapshot that matched the leader's. That
+    // happens only if the leader or the snapshot is faulty. Those entries are gone, so they must not be acknowledged.
     const { leader } = this.#currentLeader;
     if (leader !== null && leader.matched.index > this.#log.tail.index) leader.matched = ORIGIN;
     this.#repair.forgetDropped();
@@ -573,8 +579,8 @@ export class ScribeCore {
    */
   #agreed(leader: Leader): EntryId {
     const { terms, durableTail } = this.#log;
-    // A snapshot has moved the start of the log past the matched entry. The leader's log may not reach the new start,
-    // so acknowledge only the matched entry.
+    // A snapshot may have moved the start of this log past the last entry that is known to match the leader's log. The
+    // leader's log may not reach that new start, so acknowledge only the matching entry.
     if (leader.matched.index < terms.base.index) return leader.matched;
     const held = Math.min(leader.matched.index, durableTail.index);
     const lost = this.#repair.firstIn(this.#commit.index + 1, held);

@@ -42,15 +42,15 @@ type Peers = ReadonlyMap<PeerKey, Peer>;
  * The lease that a scribe grants a leader: a promise to vote for no other worker until the lease expires (R22), even if
  * the leader's link closes (R9). Leases are not stored on disk. So after a restart, a scribe assumes that it has just
  * granted the longest possible lease (R10).
+ *
+ * The promise has one exception. A leader that asks another worker to take over lifts it, so the scribe may vote for
+ * that worker.
  */
 class VotePromise {
   readonly #maxMillis: number;
   /** When the promise ends. It never moves to an earlier time. */
   #until = Number.NEGATIVE_INFINITY;
-  /**
-   * Term of the leader that got the promise. A leader can lift the promise by asking another worker to take over, but
-   * only if its own term is at least this one.
-   */
+  /** The term of the leader that got the promise. A leader of an earlier term cannot lift the promise. */
   #term: Term;
 
   /**

@@ -40,6 +40,7 @@ export class ScribeReads {
   /**
    * Handles a peer's read request. Returns either a reply to send immediately, or a journal read for the driver to
    * perform. The driver must pass the result of that read to `answer`.
+   * @param commit The highest entry that this scribe knows to be committed.
    */
   request(to: PeerKey, read: Read, commit: EntryId): { send: Send | null; read: ReadLog | null } {
     const now = (outcome: ReadReply['outcome'], hint: EntryId = ORIGIN) => ({
@@ -48,8 +49,8 @@ export class ScribeReads {
     });
     const { terms, durableTail } = this.#log;
     // If this log does not contain `prev`, the reply is normally `conflict`, with an earlier entry to retry from. But
-    // no retry can start before `terms.base`, the last entry that was dropped. So if `prev` lies before that entry, or
-    // has its index and another term, the reply is `gone`.
+    // no retry can start before `terms.base`, the last entry that was dropped. So the reply is `gone` if `prev` lies
+    // before `terms.base`, or if the two have the same index but different terms.
     const isAtStart = read.prev.index === terms.base.index && !terms.holds(read.prev);
     if (read.prev.index < terms.base.index || isAtStart) return now('gone', terms.base);
     if (read.asOf !== null && !this.#holdsDurably(read.asOf)) return now('unable');
@@ -67,8 +68,8 @@ export class ScribeReads {
     const range = { token, from: read.prev.index + 1, to: damaged === null ? last : damaged - 1, maxBytes };
     assert(range.from > terms.base.index && range.from <= range.to, 'a read covers entries that are in the log');
     assert(range.to <= durableTail.index, 'only durable entries are served');
-    // Send stubs only for committed batches. The reader may become leader, and must then replicate the uncommitted
-    // batches with their full content.
+    // A stub is a bulk batch without its content. Even a reader that accepts stubs gets them only for committed
+    // batches. It may become leader, and must then replicate the uncommitted batches with their full content.
     return { send: null, read: read.takesStubs === true ? { ...range, stubsThrough: commit.index } : range };
   }
 

@@ -23,9 +23,10 @@ import {
 } from '../types.ts';
 
 /**
- * Returns a list with the configuration that was in force at the start of the log. The list is empty if the log has
- * never dropped any entries. Otherwise the entry with that configuration is gone, and only the snapshot that ends at
- * `logStart` still has it. If the scribe lacks that snapshot, the configuration is returned as unreadable (null).
+ * Returns the configuration that was in force at the start of the log, as a list of one item. Returns an empty list if
+ * the log has never dropped any entries. The entry that held this configuration has been dropped, so the configuration
+ * comes from the snapshot that ends at `logStart`. If the scribe lacks that snapshot, the item's `configuration` is
+ * null, which means unreadable.
  */
 function baseConfiguration({ snapshot, logStart }: ScribeStart): readonly FoundConfiguration[] {
   if (logStart.index === 0) return [];
@@ -74,7 +75,10 @@ export class ScribeLog {
     return this.#durableWrite;
   }
 
-  /** True if no journal write is in progress. The scribe votes only then, because a vote relies on the disk (R4). */
+  /**
+   * True if no journal write is in progress. The scribe grants a vote only then, so that the log by which it judges the
+   * candidate is the log on its disk (R4).
+   */
   get drained(): boolean {
     return this.#durableWrite === this.#written;
   }
@@ -150,7 +154,8 @@ export class ScribeLog {
 
   /**
    * Makes the log start after the last entry that a durable snapshot covers. The log may start there already, as when
-   * the scribe has fetched a good copy of a damaged snapshot. Then only the snapshot's configuration is taken over.
+   * the scribe has fetched a good copy of a damaged snapshot. Then nothing is dropped, and this call only records the
+   * snapshot's configuration as the one in force at the start of the log.
    */
   startAfter({ id, configuration }: SnapshotBase): void {
     assert(id.index >= this.terms.base.index, 'the start of the log never moves back');
@@ -162,8 +167,8 @@ export class ScribeLog {
    * Drops all entries up to `id`, the last entry of a snapshot.
    *
    * The log may not contain that entry, because the log is too short or ends with entries of a deposed leader. Then the
-   * whole log is dropped, which can take two journal writes. A crash between the two writes does no harm: at its next
-   * start, the scribe finds the snapshot and drops the log again.
+   * whole log is dropped. That can take two journal writes: one truncates the log's end, and the other its start. A
+   * crash between them does no harm: when the scribe restarts, it finds the snapshot and drops the log again.
    */
   #dropThrough(id: EntryId): void {
     if (this.terms.holds(id)) this.terms.dropThrough(id.index);

@@ -2,9 +2,10 @@
  * What a scribe knows about its own membership. It has two sources: the configurations in its log, and notices, which
  * are messages in which a worker tells the scribe the configuration.
  *
- * The scribe votes only if its log lists its storage uuid as a member. The uuid matters because a replacement disk does
- * not remember the votes of the disk that it replaces. A newly added scribe stores entries but does not vote (R26). A
- * scribe that a committed configuration has removed does not vote (R27).
+ * The scribe votes only if its log lists it as a member. Members are identified by storage uuid, so a scribe on a
+ * replacement disk counts as a new scribe. It must, because that disk does not remember the old disk's votes. A new
+ * scribe stores entries before it may vote (R26). A scribe that a committed configuration has removed does not vote
+ * (R27).
  */
 
 import { type ConfigurationNotice, type PeerKey, scribeKey } from '../messages.ts';

@@ -21,17 +21,21 @@ import type { WorkerState } from './state.ts';
 /** Minimum size of a catch-up read in bytes, used for scribes on a very slow link. */
 const MIN_READ_BYTES = 16 * 1024;
 /**
- * Makes reads grow slowly, so as not to overload a link. After each full-size read, the read size grows by 1/16, and
- * the estimate of entries per read rises by 1/16 of its difference from the actual count.
+ * Makes reads grow slowly, so as not to overload a link. After a read that returned as much as its size allows, the
+ * size of later reads grows by 1/16. The estimate of how many entries a read returns (`#entriesPerRead`) is also slow
+ * to rise: if the read returned more entries than estimated, the estimate rises by 1/16 of the difference.
  */
 const GROWTH_DIVISOR = 16;
-/** After this many wrong guesses of the term before the requested entries, the worker stops reading from the scribe. */
+/** After this many wrong guesses of the term of one piece's `prev`, the worker stops reading from that donor. */
 const MAX_TRIES = 3;
 
 /** `failed`: no scribe is left that can serve the remaining entries. Entries already read are kept. */
 export type CatchUpResult = 'going' | 'done' | 'failed';
 
-/** A scribe to read missing entries from, up to the entry `asOf`. The scribe refuses if its log lacks `asOf`. */
+/**
+ * A scribe to read missing entries from. `asOf` is the last entry to read from it. The scribe refuses if its log lacks
+ * `asOf`, which ensures that the entries come from the log that this worker wants (R16).
+ */
 export interface Donor {
   readonly key: PeerKey;
   readonly asOf: EntryId;
@@ -106,11 +110,11 @@ export class CatchUp {
   /** Index of the last entry that this worker has read from a scribe and appended to its log; 0 if there is none. */
   #read: Index = 0;
   /**
-   * A low estimate of how many entries a full-size read returns; 0 before the first such read. A read is of full size
-   * if it asks for `#readBytes`, and its answer does not reach the donor's `asOf`.
+   * A low estimate of how many entries a full-size read returns; 0 before the first such read. A read is full-size if
+   * it asks for the current maximum of bytes (`#readBytes`), and its answer ends before the donor's `asOf`.
    */
   #entriesPerRead = 0;
-  /** The term that the next missing entries probably have. A read must name a term; the scribe corrects a wrong one. */
+  /** The current guess for the term of `prev`, for pieces that begin beyond the end of this worker's log. */
   #term: Term = 0;
   #isRefuted = false;
   /** If a donor has answered that it dropped the wanted entries, the last entry that it dropped. Otherwise null. */
@@ -254,8 +258,8 @@ export class CatchUp {
       this.#pieces.shift();
       const { batches, commit } = head.answer;
       const fresh = missingBatches(log.tail, head.prev, batches);
-      // Batches are never split, so a batch that answers a read after the tail must begin right after the tail. A donor
-      // whose batch begins earlier is faulty.
+      // The piece was requested right after this log's last entry, and yet does not continue the log. So the donor's
+      // first batch begins before the end of this log. Batches are never split, so that donor is faulty.
       if (fresh === null && sameId(head.prev, log.tail)) this.#giveUp(head.donor);
       if (fresh === null || fresh.length === 0) continue;
       for (const batch of fresh) this.#state.append(batch);
@@ -266,8 +270,9 @@ export class CatchUp {
   }
 
   /**
-   * Fills the gaps between pieces. The end of a piece is known only when its answer has arrived. So this requests the
-   * entries after the end of this log and after each answered piece, unless the next piece already begins there.
+   * Requests the entries that no piece covers yet. Such a gap can begin at the end of this worker's log, or at the end
+   * of an answered piece. It reaches to the next piece, if there is one. Nothing is requested after an unanswered
+   * piece, because only its answer will show where it ends.
    */
   #askForGaps(): void {
     let end: EntryId | null = this.#state.log.tail;
@@ -292,8 +297,9 @@ export class CatchUp {
   }
 
   /**
-   * Requests the entries after `prev`. `before` is the index of the last wanted entry, or infinite. It only scales down
-   * the request's size in bytes, so the answer may end earlier or later. Returns undefined if no read can start now.
+   * Requests the entries after `prev`. Returns the new piece, or undefined if no read can start now.
+   * @param before - The index of the last wanted entry, or infinity. The donor is not told this index. It serves only
+   * to ask for fewer bytes if few entries are wanted, so the answer may end earlier or later.
    */
   #ask(prev: EntryId, before: Index): Piece | undefined {
     const hasSpace = this.#underWay().length < MAX_CATCH_UP_READS && this.#pieces.length < 2 * MAX_CATCH_UP_READS;
@@ -312,8 +318,9 @@ export class CatchUp {
   }
 
   /**
-   * Returns the least busy donor that can answer a read after `prev`. Such a donor either has entries after `prev`, or
-   * has an entry of a later term. In the second case, its answer can show that `prev` must be truncated.
+   * Returns the least busy donor that can give a useful answer to a read after `prev`. That is a donor whose `asOf` has
+   * a higher index or a higher term than `prev`. If only the term is higher, the donor has no entries to send, but its
+   * answer shows that `prev` conflicts with its log.
    */
   #leastBusyDonor(prev: EntryId): PeerKey | undefined {
     let best: PeerKey | undefined;

@@ -191,7 +191,7 @@ export class WorkerCore {
       case 'linkUp':
         this.#state.peers.set(event.from, event.peer);
         this.#following.linkUp(event.from);
-        this.#forwardedReads.refuse(event.from); // the leader reconnected: its answers to earlier requests may be lost
+        this.#forwardedReads.refuse(event.from); // answers to reads that were forwarded on an earlier link may be lost
         this.#onElectionResult(this.#election?.linkUp(event.from));
         this.#resumption?.linkUp(event.from);
         if (this.#leadership !== null) this.#leadership.linkUp(event.from, event.peer);
@@ -321,8 +321,9 @@ export class WorkerCore {
   }
 
   /**
-   * Handles a probe reply with a term that is implausibly far ahead (`#jumpsTooFar`). One scribe alone cannot make this
-   * worker adopt such a term. The reply goes only to a running election, which needs a quorum to agree (P26).
+   * Handles a probe reply with a term that is implausibly far ahead (`#jumpsTooFar`). One scribe alone must not make
+   * this worker adopt such a term. So the reply is passed only to the running election, if there is one. The election
+   * adopts the term only if a quorum reports it (P26).
    */
   #onFarTerm(from: PeerKey, reply: ProbeReply): void {
     if (this.#resumption !== null) this.#abandonResumption();
@@ -421,7 +422,10 @@ export class WorkerCore {
     this.#electionTiming.leaderSeen(leader.term, false);
   }
 
-  /** Prepares an election, unless this worker still has its own link to the leader. */
+  /**
+   * Notes that the leader seems lost, and starts an election if it is this worker's turn. Does nothing if this worker
+   * still has its own link to the leader.
+   */
   #leaderMayBeGone(): void {
     const { leader } = this.#state;
     if (this.#holdsTerm || this.#election !== null) return;
@@ -471,9 +475,9 @@ export class WorkerCore {
     const { now, options, random } = this.#state;
     if (result.kind === 'won') this.#lead(result.term, result.caughtUp);
     else if (result.kind === 'leader-lives') {
-      // A quorum has a live leader, and no leader above `result.term` was elected. If another server has told this
-      // worker of a leader in a higher term, that report was false. Forget the reported leader, or its high term would
-      // keep this worker from following the real one (P26).
+      // A commit quorum is in contact with a live leader, and no leader was elected in a term above `result.term`. So
+      // if another server has told this worker of a leader in such a term, that report was false. Forget the reported
+      // leader, or its high term would keep this worker from following the real one (P26).
       if ((this.#state.leader?.term ?? 0) > result.term) {
         this.#following.forgetLeader();
         this.#electionTiming.leaderSeen(Number.POSITIVE_INFINITY, true);

@@ -44,7 +44,8 @@ export class DiskWatch {
  * @param term the leader's term, in which the scribe did so.
  */
 export function isMissing(answer: ProbeReply, acknowledged: EntryId, term: Term): boolean {
-  // A newer leader may have replaced log entries. Then a missing entry does not show that the disk has lost data.
+  // If the scribe has seen a higher term, a newer leader may have replaced its entries. A missing entry then does not
+  // show that the disk has lost data.
   if (acknowledged.index === 0 || answer.term > term) return false;
   const { tail } = answer;
   return answer.term < term || tail.index < acknowledged.index || tail.term < acknowledged.term;

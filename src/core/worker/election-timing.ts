@@ -1,10 +1,11 @@
 /**
- * Decides when a worker starts an election after the leader is lost, without waiting for a timeout (R9).
+ * Decides when a worker starts an election after the leader is lost, so that it need not wait out the election timeout
+ * (R9).
  *
  * If all workers started at the same time, they would split the votes. So when a scribe's link to the leader closes,
- * the scribe reports that to all workers, and assigns each worker a turn: 0, 1, 2 and so on. Once a vote quorum of
- * scribes has reported, the worker with turn 0 asks for votes immediately. Each other worker waits long enough for the
- * workers before it to win. All this affects only timing: the votes alone decide who leads.
+ * the scribe reports that to all workers, and assigns each worker a turn, which is its place in a queue: 0, 1, 2 and so
+ * on. Once a vote quorum of scribes has reported, the worker with turn 0 asks for votes immediately. Each other worker
+ * waits long enough for the workers before it to win. All this affects only timing: the votes alone decide who leads.
  */
 import { assert } from '../assert.ts';
 import { type LeaderGone, type PeerKey, type ProbeReply, scribeKey, workerKey } from '../messages.ts';
@@ -23,8 +24,8 @@ const LAG_PER_DOUBLING = 0.0125;
 const MAX_FOR_LAG = 0.25;
 
 /**
- * Each report of a lost leader includes the answer that the scribe would give to an election probe. An election that
- * starts with a quorum of these `answers` can skip the probe. `since` is when the first report arrived.
+ * Each report of a lost leader includes the answer that the scribe would give to an election probe (a pre-vote). An
+ * election that starts with a quorum of these `answers` can skip the probe. `since` is when the first report arrived.
  */
 export interface ProbeResults {
   readonly answers: ReadonlyMap<PeerKey, ProbeReply>;
@@ -41,9 +42,10 @@ export class ElectionTiming {
   /** When those reports reached a vote quorum. Null if they have not. */
   #quorumAt: number | null = null;
   /**
-   * When this worker noticed the loss of the leader, and that leader's term. Null while the leader is believed to be
-   * alive. If no quorum of scribes reports the loss, this worker has no turn. It then starts an election after the
-   * random delay `waitShare`, which is a share of the election timeout.
+   * The loss of the leader, as this worker has noticed it. Null while the leader is believed to be alive.
+   * - `at` is when this worker noticed the loss, and `term` is the lost leader's term.
+   * - `waitShare` is a random delay, as a share of the election timeout. It takes the place of a turn as long as no
+   *   quorum of scribes has reported the loss.
    */
   #missed: { readonly at: number; readonly term: Term; readonly waitShare: number } | null = null;
   /** True if this worker has used its turn to start an election. Later attempts wait for the election timeout. */
@@ -135,7 +137,7 @@ export class ElectionTiming {
     });
   }
 
-  /** This worker's place in the order of candidates, one place later if it is still connected to the leader. */
+  /** The highest turn that a scribe has assigned to this worker, plus 1 if it is still connected to the leader. */
   get #turn(): number {
     assert(this.#reports.size > 0, 'a turn comes from the report of a scribe');
     const { leader } = this.#state;

@@ -8,11 +8,12 @@
  *   catching-up  Find the most up-to-date log among the answers, and read the entries missing here (catch-up.ts).
  *   voting       Ask for votes in a term above all reported terms.
  *
- * If the worker's log is up to date, that takes two round trips and one fsync. Safety rests on the votes alone: each is
- * a durable promise of one scribe to one incarnation in one term (R1, R3).
+ * If the worker's log is up to date, an election takes two round trips and one fsync. Safety rests on the votes alone:
+ * each is a durable promise of one scribe to one incarnation in one term (R1, R3).
  *
- * A faulty scribe may report an absurdly high term (P26). So the election goes by the "settled" term: the highest term
- * within the quorum that has reported the lowest terms. If three scribes report 7, 8 and 2^50, that is 8.
+ * A faulty scribe may report an absurdly high term (P26). So the election goes by the "settled" term instead of the
+ * highest one. To find it, sort the answers by term, and count from the lowest until they form a quorum. The term of
+ * the last answer counted is the settled term. If three scribes report 7, 8 and 2^50, it is 8.
  */
 
 import { assert } from '../assert.ts';
@@ -59,13 +60,14 @@ export class Election {
   /** The time at which the election is lost if the probing or voting phase has not finished. */
   #deadline = 0;
   /**
-   * True while the election waits for answers from all voters, and not just from a quorum. It waits if this worker has
-   * no entries yet, because another voter may know of more entries (R31), or if the reported terms are far apart.
+   * True while the election waits for answers from all voters, and not just from a quorum. It waits in two cases:
+   * - This worker has no entries yet. A voter outside the quorum may be the only one that has a committed entry (R31).
+   * - The reported terms are far apart, so that some of them must be wrong (`#awaitOthers`).
    */
   #awaitsAllVoters = false;
   /** The time at which the wait for all voters ends. */
   #awaitsAllUntil = 0;
-  /** The probe round in which the election has already waited because the reported terms were far apart. */
+  /** The last round in which the election waited because the terms were far apart. It does so only once per round. */
   #waitedInRound = -1;
   /** The voters' answers to the latest probe. */
   #probes = new Map<PeerKey, ProbeReply>();
@@ -100,8 +102,9 @@ export class Election {
   }
 
   /**
-   * Starts the election by probing all scribes, unless `answers` already comes from a quorum (R9). These answers arrive
-   * unasked: a scribe that reports the loss of its leader includes the answer that it would give to a probe.
+   * Starts the election. A scribe that reports the loss of its leader includes the answer that it would give to a
+   * probe. `answers` holds such answers. If they already come from a quorum, no probe is needed (R9). Otherwise this
+   * method probes all scribes.
    */
   begin({ answers, since }: ProbeResults): ElectionResult {
     this.#probedAt = since;
@@ -198,7 +201,7 @@ export class Election {
   /**
    * Sends the configuration to a voter that cannot read its own copy. That voter needs the addresses in it, to find the
    * scribes that could repair its log. It cannot wait for a leader to send them, because electing a leader may need its
-   * vote. The notice alone does not let it vote: it votes again only when the damaged entry is repaired (R26, R29).
+   * vote. This message alone does not let it vote: it votes again only when the damaged entry is repaired (R26, R29).
    */
   #sendConfiguration(to: PeerKey, term: Term): void {
     const { configuration } = this.#state;
@@ -285,6 +288,8 @@ export class Election {
     const target = answers.reduce((best, [, { tail }]) => (compareIds(tail, best) > 0 ? tail : best), log.tail);
     if (sameId(target, log.tail)) return this.#caughtUp();
     if (target.index <= this.#state.commit) {
+      // `target` is newer than this worker's tail, yet does not reach past the commit index. So that log lacks a
+      // committed entry (R31).
       this.#isRefuted = true;
       return this.#retryWithout(target);
     }
@@ -394,8 +399,8 @@ export class Election {
     if (reply.reason !== 'granted') this.#state.hearTerm(reply.term);
     const { configuration } = this.#state.configuration;
     const granted = (uuid: StorageUuid): boolean => this.#isGrant(this.#votes.get(scribeKey(uuid)));
-    // During a transfer, the old leader may have sent more entries since the catch-up, and they may include a stub. A
-    // worker with an uncommitted stub must not lead, because it could not replicate that entry.
+    // A worker with an uncommitted stub must not lead, because it could not replicate that entry. `#fetchMissing` has
+    // dropped such stubs, but during a transfer the old leader may have sent another. `wholeAfter` is the last stub.
     if (this.#state.log.wholeAfter.index > this.#state.commit) return LOST;
     // The log can end in a term above the election's term only if a faulty peer has sent such entries. This worker
     // could append nothing after them, because terms in a log never decrease.
@@ -419,7 +424,8 @@ export class Election {
   }
 
   #isGrant(vote: VoteReply | undefined): boolean {
-    // Compare the logs again: the vote may answer an old request, and this worker may have truncated its log since.
+    // The scribe has compared its log with this worker's before it voted. Compare them again, because the vote may
+    // answer an old request, and this worker may have truncated its log since.
     return vote?.reason === 'granted' && compareIds(vote.tail, this.#state.log.tail) <= 0;
   }
 

@@ -25,8 +25,9 @@ const APPEND_COST_BYTES = 4096;
  * - `probe` searches for the last entry that both logs share, one message at a time.
  * - `replicate` streams entries within a bounded window.
  * - `fetch` waits while the follower reads, from a scribe, entries that the leader no longer has in memory (R16).
- * - `relay` is for learners beyond the limit `maxFedLearners`. With each heartbeat, the leader names a scribe from
- *   which the learner reads the committed entries. Only while the log grows slowly does the leader send them itself.
+ * - `relay` is for a learner that joins when the leader already streams to `maxFedLearners` learners. With each
+ *   heartbeat, the leader names a scribe from which the learner reads the committed entries. While the log grows
+ *   slowly, the leader also sends those entries itself (see `#sendIfQuiet`).
  *
  * Invariant: `match < next ≤ the leader's last index + 1`.
  */
@@ -165,6 +166,7 @@ export class Followers {
   #shared: Append | null = null;
   #heartbeatAt: number;
 
+  /** @param caughtUp The scribes whose logs are known to end where the leader's log ends. They need no probe. */
   constructor(state: WorkerState, reads: Pick<ReadIndex, 'round'>, caughtUp: ReadonlySet<PeerKey>) {
     this.#state = state;
     this.#reads = reads;
@@ -191,8 +193,8 @@ export class Followers {
       this.#progress.set(key, new Progress(log.tail.index + 1, now));
       this.#awaitAdmission(key);
     }
-    // If a member has a new address, repeat the admission of every non-voter, because that sends it the configuration.
-    // A non-voter may need the address in order to copy the log, so it cannot wait to learn the address from the log.
+    // If a member has a new address, admit every non-voter again, because the admission carries the configuration. A
+    // non-voter cannot wait to find the new address in the log: it may have to copy the log from that very address.
     if (hasMoved) for (const key of this.#members.keys()) this.#awaitAdmission(key);
     for (const key of this.#unadmitted.keys()) if (!this.#isNonVoter(key)) this.#unadmitted.delete(key);
     for (const [key, member] of this.#members) {
@@ -301,7 +303,7 @@ export class Followers {
     else if (tail.index < log.base.index) progress.fetch();
   }
 
-  /** Starts sending the log directly to a learner that has been reading from scribes. */
+  /** Takes a learner out of `relay` mode, so that the leader sends it the log directly. */
   feed(learner: PeerKey): void {
     const progress = this.#progress.get(learner);
     if (progress?.mode !== 'relay') return;
@@ -326,9 +328,10 @@ export class Followers {
   }
 
   /**
-   * Starts the admission of a non-voter. A new scribe stores nothing until a leader tells it that it is a member, and
-   * the leader must first have a quorum confirm that it still leads (R26). Otherwise an outdated leader could mistake a
-   * voter with an erased disk for a new scribe, and that voter could vote twice.
+   * Starts the admission of a non-voter. A new scribe stores nothing until a leader tells it that it is a member. The
+   * leader must first have a quorum confirm that it still leads (R26). Otherwise an outdated leader could admit a
+   * scribe that has since become a voter and then had its disk erased. Having forgotten its vote, that scribe could
+   * vote twice.
    */
   #awaitAdmission(key: PeerKey): void {
     if (!this.#isNonVoter(key)) return;
@@ -384,8 +387,8 @@ export class Followers {
   replyReceived(key: PeerKey, reply: AppendReply): Progress | null {
     assert(reply.term === this.#state.term, 'only answers of the current term count');
     const progress = this.#progress.get(key);
-    // Ignore a reply that names a ReadIndex round that has not begun. When that round began, the reply would count as a
-    // confirmation, although it is older than the round's reads (N20).
+    // Ignore a reply that names a ReadIndex round that has not begun yet. If that number were recorded, the reply would
+    // later count as a confirmation of that round, although it was sent before the round's reads began (N20).
     if (progress === undefined || reply.round > this.#reads.round) return null;
     const { log, now } = this.#state;
     progress.answeredAt = now;
@@ -446,8 +449,9 @@ export class Followers {
   }
 
   /**
-   * Returns the entry after which the leader can send this follower the log from memory. For a learner, that is all of
-   * the log in memory. A scribe cannot use stubs, so for a scribe it is only the part after the last stub.
+   * Returns the entry after which the leader can send this follower the log from memory. A learner can be sent all that
+   * is in memory. A scribe can be sent only the batches after the last stub, because it needs the content that a stub
+   * lacks.
    */
   #baseFor(key: PeerKey): EntryId {
     const { log } = this.#state;
@@ -532,6 +536,7 @@ export class Followers {
     }
   }
 
+  /** Sends one append, which may have no batches. If `echo` is true, the follower is asked to answer immediately. */
   #append(key: PeerKey, progress: Progress, batches: readonly Batch[], echo: boolean): void {
     const { log, term, identity, commit, now, options } = this.#state;
     const { leaseMillis, electionTimeoutMinMillis: leaderTimeoutMillis } = options;

@@ -77,7 +77,8 @@ export class Following {
       return true;
     }
     if (match.truncateFrom !== null) {
-      // Ignore a faulty message that would drop part of a batch, or entries that are committed or match this leader's.
+      // Ignore a faulty message. A correct leader never makes this log drop committed entries, entries that match the
+      // leader's own log, or only a part of a batch.
       if (match.truncateFrom <= Math.max(commit, accepted)) return true;
       if (!log.endsBatch(log.terms.idAt(match.truncateFrom - 1))) return true;
       this.#state.truncateFrom(match.truncateFrom);

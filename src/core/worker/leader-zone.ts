@@ -1,13 +1,17 @@
 /**
  * Decides when a leader hands leadership to a worker in the zone where the operator wants the leader to be. Each worker
  * has its own setting for that zone (`leaderZone`), and the settings may disagree. Workers could then pass leadership
- * back and forth. To prevent that, a leader chooses only a worker whose own setting lets it keep the leadership.
+ * back and forth. To prevent that, a leader never chooses a worker whose own setting names a different zone than
+ * the one it runs in.
  */
 import type { Incarnation } from '../types.ts';
 
 /** How long a worker must have been fit to lead (see `Successor.isFit`) before it is asked to take over. */
 const FIT_MILLIS = 5000;
-/** That wait doubles with each transfer, up to this limit, because a worker may fail every time that it leads. */
+/**
+ * That wait doubles with each transfer of leadership, up to this limit. Otherwise a worker that fails whenever it leads
+ * would be handed the leadership again every few seconds.
+ */
 const MAX_FIT_MILLIS = 10 * 60_000;
 /** After this long without a transfer, the wait returns to `FIT_MILLIS`. */
 const FORGET_MILLIS = 3 * MAX_FIT_MILLIS;

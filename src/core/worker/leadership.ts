@@ -5,7 +5,8 @@
  * leadership (transfer.ts).
  *
  * An entry of an earlier term can still be overwritten even when a quorum has it (Raft §5.4.2). So the commit index
- * moves only to entries of this term, and the term begins with a no-op that commits the older entries with it (R11).
+ * moves only to entries of this term, and older entries are committed together with those. Each term begins with a
+ * no-op, so that it has such an entry even if nothing is proposed (R11).
  *
  * If disks have lost data, a worker can be elected although its log is missing a committed entry. Once a scribe reports
  * the missing entry, the leader is halted: it refuses all requests and commits nothing (R31).
@@ -195,8 +196,8 @@ export class Leadership {
   }
 
   /**
-   * Handles the reply to a probe. The leader probes a scribe after each reconnect, to find out whether its disk has
-   * lost entries that it had acknowledged (disk-watch.ts). If so, the scribe is fenced (R26).
+   * Handles the reply to an election probe. The leader sends one to a scribe after each reconnect, to find out whether
+   * the scribe's disk has lost entries that it had acknowledged (disk-watch.ts). If so, the scribe is fenced (R26).
    */
   probed(from: PeerKey, reply: ProbeReply): void {
     if (reply.storage === 'not-member') this.#followers.tellUnsure(from);

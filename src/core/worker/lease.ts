@@ -1,7 +1,8 @@
 /**
  * A leader's lease (R22): while it lasts, no other leader can be elected, so reads need no quorum. A scribe that
  * answers a leader's heartbeat promises not to vote for another worker for `leaseMillis`. The lease needs the promises
- * of a commit quorum. It starts when the leader sends the heartbeat, not when the answers arrive.
+ * of a commit quorum. Its duration counts from when the leader sent the heartbeat, not from when the answers arrived.
+ * Each heartbeat is identified by the number of its round (read-index.ts).
  */
 import { assert } from '../assert.ts';
 import type { WorkerOptions } from '../effects.ts';
@@ -9,7 +10,7 @@ import type { WorkerOptions } from '../effects.ts';
 export class Lease {
   /** Duration of the lease on the leader's clock. Less than `leaseMillis`, because a scribe's clock may run faster. */
   readonly #spanMillis: number;
-  /** Recent heartbeats, oldest first. By answering one, a scribe promises to elect no other leader for some time. */
+  /** The recent heartbeats, oldest first. */
   #rounds: { readonly round: number; readonly sentAt: number }[] = [];
 
   constructor({ leaseMillis, clockDrift }: WorkerOptions) {

@@ -12,9 +12,9 @@ import { type Batch, type EntryId, type Index, isStub, lastIndex } from '../type
 /** Dropped batches leave empty slots at the front of the array. The slots are removed once there are this many. */
 const COMPACT_AFTER = 1024;
 /**
- * Batches that all followers already have are called shared. A leader keeps up to this many bytes of them, in case a
- * learner reconnects and needs them. The amount is small so that their buffers are soon reused or freed: buffers that
- * outlive V8's young generation cause full garbage collections.
+ * Batches that all followers already have are called "shared". A leader still keeps up to this many bytes of them, in
+ * case a learner reconnects and turns out to need them. The amount is small so that their buffers are soon reused or
+ * freed: buffers that outlive V8's young generation cause full garbage collections.
  */
 const SHARED_BYTES = 64 * 1024;
 
@@ -128,8 +128,8 @@ export class VolatileLog {
   }
 
   /**
-   * Returns the last entry that this log may share with another log that contains the entry `id` (R18). If that entry
-   * is in the middle of a batch, returns the end of the previous batch instead.
+   * Returns the last entry that this log may have in common with another log that contains the entry `id` (R18). If the
+   * common entry is not the last of its batch, returns the end of the previous batch instead.
    */
   hintFor(id: EntryId): EntryId {
     const hint = this.terms.hintFor(id);

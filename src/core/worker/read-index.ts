@@ -15,8 +15,9 @@ export interface ReadRequest {
 }
 
 /**
- * A leader's request to tell a new scribe that it is a member (R26). If the scribe reconnects, the leader makes a new
- * request with a new `number`, and ignores the old request.
+ * A leader's intention to admit a new scribe, which means to tell the scribe that it is a member. Like a read, this
+ * must wait for a round, because a deposed leader must not admit anyone (R26). If the scribe reconnects, the leader
+ * makes a new `Admission` with a new `number`, and ignores the old one.
  */
 export interface Admission {
   readonly kind: 'admission';
@@ -72,7 +73,10 @@ export class ReadIndex {
     return true;
   }
 
-  /** Ends the current round if `isConfirmed` says that a quorum has answered it. Returns its requests, or null. */
+  /**
+   * Ends the current round if `isConfirmed` says that a quorum has answered it. Returns the round's requests and their
+   * read index, or null if no round has ended.
+   */
   confirm(isConfirmed: (round: number) => boolean): { index: Index; requests: readonly LeaderRequest[] } | null {
     const asked = this.#asked;
     if (asked === null || !isConfirmed(asked.round)) return null;

@@ -46,7 +46,8 @@ export class Reconfiguration {
     }
     if (isSingleEntry) this.#waitingForCommit.push(request);
     else {
-      // If earlier requests still wait, this request cancels their change, by removing the scribe that is joining.
+      // While a change is in progress, the only new change that reaches this point with `append` is the removal of a
+      // scribe that is still joining. That removal cancels the change, so refuse the requests that wait for it.
       if (plan.kind === 'append') this.#answer('refused', 'the change was cancelled');
       this.#waiting.push(request);
     }

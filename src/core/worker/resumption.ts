@@ -6,8 +6,9 @@
  * - No other worker can be elected in the old term (R1), and each commit still needs a commit quorum (R11).
  * - Every commit quorum overlaps every vote quorum. If a newer leader was elected, one of the answering scribes has
  *   voted for it, and reports the later term.
- * - A newer leader may have replaced all scribes in the meantime. The new scribes then report log entries of that
- *   leader, which have a later term (R28).
+ *
+ * A newer leader may even have replaced all scribes in the meantime. So the worker also probes linked scribes that are
+ * not in its configuration. If any scribe reports a log entry of a later term, the worker gives up resuming (R28).
  */
 
 import { assert } from '../assert.ts';

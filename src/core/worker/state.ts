@@ -71,7 +71,10 @@ export class WorkerState {
    * means reading missing entries from a scribe, never truncates the entries up to this index.
    */
   accepted: Index = 0;
-  /** Index of the last committed bulk batch, or 0. A leader tells the scribes of such a commit without delay. */
+  /**
+   * Index of the last committed bulk batch, or 0. A leader tells the scribes of such a commit without delay, because a
+   * reader may be about to ask them for the batch's content.
+   */
   committedBulk: Index = 0;
   /** The time of the current step. */
   now: number;
@@ -87,7 +90,7 @@ export class WorkerState {
   #applied: Index;
   /** The newest configuration known from outside this log: from the start options or from other servers (R28). */
   #heardConfiguration: LoggedConfiguration;
-  /** The newest of the logs that scribes or leaders have reported: its last known entry and its last configuration. */
+  /** The last known entry and the last configuration of the newest log that any scribe or leader has reported. */
   #newestLog: { readonly tail: EntryId; readonly configuration: LoggedConfiguration };
   /**
    * The log's newest committed configuration, followed by all later configurations in the log. The later ones are not
@@ -293,8 +296,9 @@ export class WorkerState {
   }
 
   /**
-   * Records that the state machine has applied the entries up to `index`. `shared` is the last index that all followers
-   * have, or 0 if this worker is not the leader.
+   * Records that the state machine has applied the entries up to `index`, so that the log may drop them from memory.
+   * @param shared - The last index that all followers have, or 0 if this worker is not the leader. Entries up to this
+   *   index are dropped sooner.
    */
   markApplied(index: Index, shared: Index): void {
     assert(index <= this.#commit, 'only committed entries are applied');
@@ -312,14 +316,16 @@ export class WorkerState {
   }
 
   /**
-   * Called when no scribe can supply the next entries, and one scribe has dropped its log up to the entry `start`.
-   * Reports that the worker needs a snapshot, unless the worker has or has committed the entry `start`.
+   * Reports that this worker needs a snapshot. Called when no scribe can supply the next entries, and one scribe has
+   * answered that it dropped them. Does nothing if this worker's log contains `start`, or if its commit index has
+   * reached `start.index`.
+   * @param start - The last entry that the scribe has dropped.
    */
   outdated(start: EntryId): void {
     if (start.index > this.#commit && !this.log.terms.holds(start)) this.#outdatedBy = start.index;
   }
 
-  /** Reports an anomaly for a scribe whose term is far above the terms of a quorum (P26). */
+  /** Reports as an anomaly that the scribe `from` has a term far above the terms of a quorum of scribes (P26). */
   distrustTerm(from: PeerKey): void {
     const peer = this.peers.get(from);
     if (peer?.role !== 'scribe') return;
@@ -363,8 +369,8 @@ export class WorkerState {
   }
 
   /**
-   * True if this log shows that the entry `id` was never committed: the log has a different entry at that index, and
-   * its last entry is newer than `id`.
+   * True if this log shows that the leader of a later term did not have the entry `id`: the log has a different entry
+   * at that index, and its last entry is newer than `id`.
    */
   #refutes(id: EntryId): boolean {
     const { tail, terms } = this.log;
@@ -374,9 +380,10 @@ export class WorkerState {
   /** Chooses the active configuration again, after the log or the reports of other servers have changed. */
   #updateConfiguration(): void {
     const logged = this.#loggedConfigurations.at(-1);
-    // First choose between the two configurations that other servers have reported. If `#newestLog` ends at or after
-    // the entry of `#heardConfiguration`, that log's configuration wins. Either the log contains that entry, and so has
-    // the same or a later configuration, or the entry was never committed.
+    // First choose between the two configurations that other servers have reported. The configuration of `#newestLog`
+    // wins unless that log's last entry is older than the entry of `#heardConfiguration`. There are two cases. The log
+    // may contain that entry, and then has the same or a later configuration. Or it lacks the entry, and then comes
+    // from a later leader that did not have the entry.
     const isPast = compareIds(this.#heardConfiguration.id, this.#newestLog.tail) <= 0;
     const heard = isPast ? this.#newestLog.configuration : this.#heardConfiguration;
     const isHeard = logged === undefined || (compareIds(heard.id, logged.id) > 0 && !this.#refutes(heard.id));

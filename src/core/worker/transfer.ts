@@ -38,8 +38,9 @@ export class Transfer {
   }
 
   /**
-   * True once this leader has told a worker to start an election, even if that transfer has since failed. That worker
-   * may still win at any time, so this leader must not rely on its lease any more (R22).
+   * True once this leader has told a worker to start an election, even if that transfer has since failed. Scribes vote
+   * in such an election although this leader is alive, so that worker may still win at any time. This leader must
+   * therefore not rely on its lease any more (R22).
    */
   get wasOffered(): boolean {
     return this.#wasOffered;

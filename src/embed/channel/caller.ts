@@ -59,6 +59,7 @@ class Queue {
   isFull = false;
 }
 
+/** A call with all that is needed to send it. It carries a `request`, or queries (`reads`), or else commands. */
 interface Outgoing extends Item {
   readonly queue: Queue;
   value: number;

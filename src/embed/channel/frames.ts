@@ -14,8 +14,10 @@ export interface Item {
   /** How many commands or queries the call has. */
   readonly count: number;
   /**
-   * In a call, the deadline in milliseconds from now. In an answer to commands, the log index of the first command. In
-   * an answer to a query, the position of that query in its call.
+   * The meaning depends on the item:
+   * - In a call: the deadline, in milliseconds from now.
+   * - In an answer to commands: the log index of the first command.
+   * - In an answer to a query: the position of that query in its call.
    */
   readonly value: number;
   readonly bytes: Uint8Array;
@@ -41,8 +43,8 @@ const HEADER_BYTES = 24;
  */
 const MAX_FRAME_BYTES = 256 * 1024;
 /**
- * If a frame has at least this size, the node's thread sends its buffer back to the application's thread for reuse.
- * Smaller buffers are not worth sending back.
+ * If a frame of calls has at least this size, the node's thread later returns the frame's buffer to the application's
+ * thread for reuse. Smaller buffers are not worth returning.
  */
 export const MIN_REUSED_BYTES = 32 * 1024;
 const smallFrame = Buffer.allocUnsafeSlow(2048);

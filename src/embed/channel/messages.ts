@@ -14,7 +14,10 @@ export interface Request {
   readonly deadlineMillis: number;
 }
 
-/** A message to the node's thread. That thread answers every call exactly once, even after an `abort`. */
+/**
+ * A message to the node's thread. That thread answers each request, and each call in a frame, exactly once, even after
+ * an `abort`.
+ */
 export type ToThread = Request | { readonly kind: 'abort'; readonly id: number } | { readonly kind: 'stop' };
 
 export type Answer =

@@ -18,8 +18,8 @@ export interface Incoming {
   /** Whether a middleware has consumed the body without keeping its bytes. */
   isBodyLost(): boolean;
   /**
-   * Starts to pass the request's body to `events`. The end of the request is always reported, even if the client has
-   * disconnected.
+   * Starts to pass the request's body to `events`. In the end `events.closed` is always called, even if the client has
+   * already disconnected.
    */
   connect(events: RequestEvents): void;
 }
@@ -110,7 +110,8 @@ class FetchResponder implements Responder {
   async #receive(events: RequestEvents): Promise<void> {
     if (this.#connection !== null)
       for await (const chunk of this.#connection.bodyOf(this.#request)) events.received(chunk);
-    // Leaving this loop must not cancel the body, which would close the connection before a refusal can be sent.
+    // `preventCancel`: leaving the loop early would otherwise cancel the body. That would close the connection before a
+    // refusal can be sent.
     else if (events.isAdmitted)
       for await (const chunk of this.#request.body?.values({ preventCancel: true }) ?? []) {
         if (this.#isClosed) return;
@@ -138,8 +139,8 @@ class FetchResponder implements Responder {
         },
         cancel: () => this.#close(),
       },
-      // Without a buffer, `pull` is called only when the HTTP server wants more. So a chunk that the server is still
-      // sending continues to count in `#untakenBytes`.
+      // With a high-water mark of 0, `pull` is called only when the HTTP server asks for more. So `#untakenBytes` is
+      // not reset while the server is still sending a chunk.
       { highWaterMark: 0 },
     );
     const known = length !== undefined && { 'content-length': String(length) };

@@ -2,7 +2,8 @@
  * Gives the HTTP handlers access to the socket of a request that came through `node:http`.
  *
  * The handlers are written for `Request` and `Response` of the Fetch API, which hide two things that the handlers need:
- * - The connection. The limits on slow clients count a response until it is sent, and disconnect a client that stalls.
+ * - The connection. To limit slow clients, the handlers must know when a response has been sent, and must be able to
+ *   disconnect a client that stalls.
  * - Whether a middleware has already read the body or sent an answer.
  *
  * If a server calls a handler's `fetch` function directly, there is no `NodeConnection`, and the checks that need one

@@ -4,7 +4,10 @@ import { FUNCTION, matching, optionsCheck, required, rule, TEXT } from '../../ba
 
 /** Answers requests in the application's own HTTP server. */
 export interface HttpHandler {
-  /** For `node:http` and Express. A path that the handler does not serve goes to `next`, or gets 404 without `next`. */
+  /**
+   * For `node:http` and Express. If the handler does not serve the request's path, it calls `next`. If no `next` is
+   * given, it answers with 404.
+   */
   (request: IncomingMessage, response: ServerResponse, next?: () => void): void;
   /**
    * For Hono, and other servers that use the standard `Request` and `Response`. The function can be passed on without

@@ -29,8 +29,8 @@ type PageInput = {
   readonly streams: StreamsReport | null;
 };
 
-// The sources of the admin pages' data. `answers` is created on first use, and `ports` gives it the latest
-// `StreamsReport`. Both can be module variables, because a thread runs only one node.
+// `answers` supplies the data of the admin pages, and is created on first use. It reads the latest `StreamsReport` from
+// `ports.http`, which `answersOf` updates. Both can be module variables, because a thread runs only one node.
 const ports = {};
 let answers: Promise<Answers> | null = null;
 

@@ -47,7 +47,7 @@ export interface StreamsHost extends Pick<Alarms, 'raise'> {
 
 /**
  * Serves the streams of one node. All handlers that `node.streams()` returns use the same instance, so that they share
- * the limits and the waiting reads.
+ * one set of limits and one `StreamsHandler`.
  */
 export class MountedStreams {
   readonly #host: StreamsHost;
@@ -67,7 +67,7 @@ export class MountedStreams {
     this.#ticker = setInterval(() => this.#calls.dropSlow(), limits.tickMillis).unref();
   }
 
-  /** Ends the live reads, refuses new requests, and resolves when the remaining requests are answered. */
+  /** Ends long polls and event streams, and refuses new requests. Resolves when the remaining requests are answered. */
   async close(): Promise<void> {
     this.#closing.abort();
     await this.#calls.close();
@@ -87,7 +87,8 @@ export class MountedStreams {
     const head = { ...incoming.head, path, headers: withOwnSource(incoming.head.headers) };
     let verdict = checkForm(head, this.#calls.limits) ?? (await authorize(head, incoming, options));
     if (!(verdict instanceof Refusal) && incoming.isBodyLost()) {
-      // The raw body is gone. Serializing the parsed body again could change it, because large integers lose digits.
+      // A middleware has parsed the body, so its raw bytes are gone. Serializing the parsed body would not always
+      // restore them, because large integers lose digits.
       this.#calls.failed(BODY_LOST.text);
       verdict = BODY_LOST;
     }
@@ -103,7 +104,8 @@ export class MountedStreams {
       if (exchange.isAborted) return;
     }
     if (refusal === null) return await this.#handler.handle(exchange);
-    // A browser's EventSource gives up after an error status, but reconnects after an empty stream with status 200.
+    // A browser should reconnect when this node has stopped. Its EventSource gives up after an error status, but
+    // reconnects after a stream with status 200 that ends. So send the refusal as a comment line in such a stream.
     if (refusal === STOPPED && exchange.method === 'GET' && exchange.header('accept') === 'text/event-stream')
       exchange.respond(200, { ...refusal.headers, 'content-type': 'text/event-stream' }, `: 503 ${refusal.text}\n`);
     else exchange.respond(refusal.status, refusal.headers, refusal.text);
@@ -127,9 +129,9 @@ export class MountedStreams {
 }
 
 /**
- * Strips the mount prefix from the header that names the source stream of a fork. The client sends the whole path, such
- * as `/app/v1/stream/a`. A server or a proxy can hide the prefix `/app` from the handler, so this function does not
- * rely on knowing the prefix: it drops whatever comes before `/v1/stream/`.
+ * Shortens the path in the header `stream-forked-from`, which names the source stream of a fork. The client sends the
+ * whole path, such as `/app/v1/stream/a`, including the prefix `/app` under which the handler is mounted. A server or a
+ * proxy can hide that prefix from the handler, so this function drops whatever comes before `/v1/stream/`.
  */
 function withOwnSource(headers: RequestHead['headers']): RequestHead['headers'] {
   const source = headers.get(FORKED_FROM);

@@ -1,6 +1,7 @@
 /**
  * Limits how many incoming links, and how much memory for unsent replies, the clients of a server may use. Greedy
- * clients must not lock out the cluster's own servers, its operators or other clients (N12, N14).
+ * clients must not lock out the cluster's own servers, its operators or other clients (N12, N14). Some links are
+ * therefore reserved for servers and operators.
  */
 
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -10,7 +11,7 @@ import type { Link } from './transport/transport.ts';
 
 /** The fraction of the incoming links that clients may use. The rest is reserved for servers and operators. */
 const CLIENTS_SHARE = 7 / 8;
-/** The fraction of the incoming links that is reserved for operators once the clients' share is used up. */
+/** The fraction of the incoming links that operators may use in addition, when there is no room for more clients. */
 const OPERATORS_SHARE = 1 / 16;
 /**
  * The fraction of the clients' links that the holders of one certificate may use together. It is large, because many
@@ -21,14 +22,14 @@ const HOLDER_SHARE = 3 / 4;
 const MAX_OUTBOXES_BYTES = 512 * 1024 * 1024;
 
 /**
- * Servers and operators' tools also connect as clients, for example to fetch a status or to forward commands. Every
- * caller sends a random key in its handshake. To claim a reserved link, a caller begins its key with one of these
- * prefixes.
+ * Servers and operators' tools also connect as clients, for example to fetch a status or to forward commands. They need
+ * a way to claim the links that are reserved for them. Every caller sends a random key in its handshake, so servers and
+ * operators begin that key with one of these prefixes.
  */
 const SERVER_PREFIX = 'f'.repeat(12);
 const OPERATOR_PREFIX = 'e'.repeat(12);
 
-/** Returns a random key for the handshake of a client or log reader, with a prefix if it is a server or an operator. */
+/** Returns the random key that a client or a log reader sends in its handshake. An application's key has no prefix. */
 export function callerKey(security: Security | undefined): string {
   if (security?.isServer === true) return SERVER_PREFIX + randomHex(10);
   return security?.isApplication === true ? randomHex(16) : OPERATOR_PREFIX + randomHex(10);

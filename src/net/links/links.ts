@@ -54,8 +54,8 @@ import type { Link, LinkHandlers, Listener, Transport } from './transport/transp
 const MAX_OUTBOX_BYTES = 8 * MAX_FRAME_BYTES;
 const MAX_ACCEPTED_LINKS = 1024;
 /**
- * A connection counts as a link only after its handshake. To leave room for handshakes, the port allows this fraction
- * more connections than links.
+ * A connection counts as a link only after its handshake. To leave room for handshakes, the port allows extra
+ * connections: one for every eight links that it allows.
  */
 const UNAUTHENTICATED_SHARE = 1 / 8;
 /** Our own WebSocket close code, for a link that is closed because another link reaches the same peer. */
@@ -67,7 +67,10 @@ export interface LinksHandlers {
   /** Called when a handshake with a peer succeeds. If an older link is replaced, `linkDown` is not called first. */
   linkUp(key: PeerKey, peer: Peer): void;
   linkDown(key: PeerKey): void;
-  /** Called for each message from a peer. Unless `copyFrames` is set, its batches are valid only during the call. */
+  /**
+   * Called for each message from a peer. The message's batches are valid only during the call, unless
+   * `LinksOptions.copyFrames` is set.
+   */
   message(key: PeerKey, message: Message): void;
   /** Called repeatedly while a large message from a peer is arriving, so that requests to this peer do not time out. */
   moving?(key: PeerKey): void;
@@ -148,8 +151,8 @@ export function describeTransport(links: LinksStatus | null): string {
 }
 
 /**
- * Returns a worker in `others` that has the same id as `worker`, or null if there is none (P14). A worker at the same
- * address does not count, because it must be an earlier incarnation that has exited. A duplicate id is an operator's
+ * Returns a worker in `others` that has the same id as `worker`, or null if there is none (P14). A worker that also has
+ * the same address is no duplicate: it must be an earlier incarnation that has exited. A duplicate id is an operator's
  * mistake, but elections stay safe, because scribes vote for an incarnation and not for an id (R1).
  */
 export function findDuplicate(worker: WorkerIdentity, others: Iterable<Peer>): WorkerIdentity | null {
@@ -354,8 +357,8 @@ export class Links {
   }
 
   /**
-   * A BAD_CERTIFICATE error if a rejected certificate is the reason for more than half of the dialled addresses that
-   * this server cannot reach. Otherwise null.
+   * Of the dialled addresses, considers those that this server cannot reach. If more than half of them fail because of
+   * a rejected certificate, returns a BAD_CERTIFICATE error. Otherwise returns null.
    */
   get refusal(): ScriptoriumError | null {
     const failing = [...this.#wanted.values()].filter(({ state }) => state !== 'up' && state !== 'covered');
@@ -524,7 +527,8 @@ export class Links {
    * Raises an alarm if this server seems to have formed a second cluster by mistake. That can happen when a member
    * loses both its disk and its list of peers. It then bootstraps a cluster with a single scribe, while the servers of
    * its old cluster still dial it.
-   * @param callers The cluster id of a refused caller, if that caller belongs to another cluster; otherwise null.
+   * @param callers The id of the other cluster, if a refused caller has shown the certificate of a server of another
+   * cluster. Otherwise null.
    */
   #reportIfMissed(callers: string | null): void {
     if (callers === null || this.#options.configuration?.()?.scribes.length !== 1) return;

@@ -34,7 +34,10 @@ const FRESH_SWEEPS = 2;
 const TCP_STATISTICS_SWEEPS = 120;
 const DIALLER_GIVES_UP_SWEEPS = 8;
 const ACCEPTOR_GIVES_UP_SWEEPS = 16;
-/** While a large message is arriving, `PeerLink.partial` simulates a heartbeat of the leader at this interval. */
+/**
+ * A large message holds up the leader's heartbeats. While one is arriving, `PeerLink.partial` therefore simulates a
+ * heartbeat at this interval.
+ */
 const REPEAT_MILLIS = 60;
 
 export interface PeerLinkOptions {
@@ -81,7 +84,7 @@ export class PeerLink implements LinkHandlers {
    * a receive buffer that has been reused.
    */
   #lastAppend: Append | null = null;
-  /** When the current interval of REPEAT_MILLIS began; 0 unless a large message is arriving. */
+  /** When `partial` began to count towards its next simulated heartbeat; 0 unless a large message is arriving. */
   #partsSince = 0;
   #sweeps = 0;
   #ended = false;
@@ -152,7 +155,10 @@ export class PeerLink implements LinkHandlers {
     return this.#silentSweeps <= PING_AFTER_SWEEPS;
   }
 
-  /** True if the link is so new that the peer may have dialled this server at the same moment. */
+  /**
+   * True for about the link's first second. If a link in the opposite direction appears in that time, the two servers
+   * have probably dialled each other at once, and links.ts must choose the same link on both sides.
+   */
   get isFresh(): boolean {
     return this.#sweeps < FRESH_SWEEPS;
   }
@@ -171,9 +177,9 @@ export class PeerLink implements LinkHandlers {
     this.#silentSweeps = received === this.#received ? this.#silentSweeps + 1 : 0;
     this.#received = received;
     const dialled = this.wanted !== null;
-    // A scribe's fast path handles appends inside the addon, so `#quietSweeps` would grow even while the leader is
-    // busy sending. This server would then ping the leader, and the pong would interrupt the fast path. So on a link
-    // that may use the fast path, any incoming bytes reset `#quietSweeps`.
+    // A scribe's fast path handles appends inside the addon, so they never reach `message`, which resets
+    // `#quietSweeps`. The scribe would then ping a leader that is busy sending, and the pong would interrupt the fast
+    // path. So on a link that may use the fast path, any incoming bytes reset `#quietSweeps`.
     const mayUseFastPath = !dialled && this.link.native != null;
     this.#quietSweeps = mayUseFastPath && this.#silentSweeps === 0 ? 0 : this.#quietSweeps + 1;
     if (this.#quietSweeps >= (dialled ? PING_AFTER_SWEEPS : ACCEPTOR_PINGS_AFTER_SWEEPS)) this.link.send(PING);

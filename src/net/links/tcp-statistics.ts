@@ -1,7 +1,7 @@
 /**
  * Reports how many packets a TCP connection has lost recently, for a server's status. The kernel's counters cover the
  * whole life of the connection, so a month of good history would hide today's losses. This file therefore reports only
- * how much the counters have grown recently.
+ * how much the counters have grown in the current and the previous interval. An interval lasts a minute (peer-link.ts).
  */
 import type { TcpCounts } from '../socket-handle.ts';
 

@@ -180,13 +180,14 @@ export async function readPiece(
 }
 
 /**
- * How much `readBlob` reads ahead. With more, replies would queue up on a slow link. `askAny` would then find them
- * overdue, and repeat the requests to a second scribe.
+ * How much `readBlob` reads ahead. With a larger value, replies would queue up on a slow link. `askAny` would take the
+ * delay for a slow scribe, and repeat the requests to a second scribe.
  */
 const AHEAD_BYTES = 2 * 1024 * 1024;
 /**
- * While all scribes answer quickly, the read-ahead is this many times larger. Requests then go out in bursts, so that a
- * process handles several pieces each time it wakes up.
+ * `readBlob` sends new requests only when its read-ahead has fallen below AHEAD_BYTES. While all scribes answer
+ * quickly, it then refills to BURST times AHEAD_BYTES. So the requests go out in bursts, and a process handles several
+ * pieces each time it wakes up.
  */
 const BURST = 3;
 

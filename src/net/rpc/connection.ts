@@ -37,8 +37,8 @@ import type { Access } from '../security.ts';
 /** Maximum bytes of requests that wait to be sent to one worker. Further requests are refused with OVERLOADED. */
 const MAX_QUEUED_BYTES = 64 * 1024 * 1024;
 /**
- * The transport closes the link at this many queued bytes. That never happens, because requests are refused earlier, at
- * MAX_QUEUED_BYTES.
+ * The transport would close the link at this many queued bytes. The limit is chosen so that this never happens:
+ * `request` refuses a request that would take the queue beyond MAX_QUEUED_BYTES.
  */
 const MAX_OUTBOX_BYTES = MAX_QUEUED_BYTES + MAX_FRAME_BYTES;
 
@@ -46,9 +46,9 @@ const MAX_OUTBOX_BYTES = MAX_QUEUED_BYTES + MAX_FRAME_BYTES;
 export const DIAL_MILLIS = 10_000;
 
 /**
- * The interval between sweeps. A sweep checks whether the server has sent any data since the previous sweep. The server
- * counts as lost after several sweeps in a row without data. Counting sweeps instead of time means that a pause of this
- * process is not mistaken for silence.
+ * The time between sweeps. A sweep checks whether the server has sent any data since the previous sweep. The server
+ * counts as lost after several sweeps in a row without data. Sweeps are counted instead of elapsed time, so that a
+ * pause of this process is not mistaken for the server's silence.
  */
 const SWEEP_MILLIS = 100;
 /** Round trips to wait in addition to `responseTimeoutMillis` before a silent worker counts as lost. */
@@ -157,8 +157,8 @@ export class Connection {
             },
             closed: (code, reason) => {
               const isFull = code === CLOSE_TRY_LATER && reason !== '';
-              // A server periodically closes the links of scribes that are not members, with the reason FORBIDDEN. That
-              // can happen even during the handshake.
+              // A server periodically closes the links of scribes that are not members, with the reason FORBIDDEN. If
+              // the caller is such a scribe, that can happen during the handshake, and is reported as a refusal.
               const otherwise = code === CLOSE_POLICY && reason.startsWith('FORBIDDEN') ? 'FORBIDDEN' : 'UNREACHABLE';
               reject(
                 failure(
@@ -195,7 +195,7 @@ export class Connection {
     return new Promise((resolve, reject) => {
       this.#waiting.set(request, { resolve, reject });
       this.#sweepLater();
-      // `send` returns false if the link is closing. The server then never gets the last frame, so a retry is safe.
+      // `send` returns false if the link is closing. The server then never gets the whole request, so a retry is safe.
       if (!frames.every((frame) => this.#link.send(frame)) && this.#waiting.delete(request)) {
         reject(new ScriptoriumError('UNREACHABLE', `the link to ${this.address} is closing`));
       }
@@ -262,7 +262,7 @@ export class Connection {
     this.#fail('the client was closed');
   }
 
-  /** Ends the link at once. Unlike `close`, this also stops the transfer of replies that are already on their way. */
+  /** Ends the link at once. Unlike `close`, this does not let replies that are on their way finish their transfer. */
   abort(): void {
     this.#link.abort();
     this.#fail(`the link to ${this.address} was aborted`);
@@ -314,7 +314,8 @@ export class Connection {
 
   #sweepLater(): void {
     this.#cancelSweep ??= systemClock.setTimer(SWEEP_MILLIS, () => {
-      // Read the network data that has arrived before the sweep decides that the server is silent.
+      // Postpone the sweep, so that the event loop first reads any data that has arrived. Otherwise the server could
+      // wrongly seem silent.
       this.#cancelSweep = systemClock.soon(() => this.#sweep());
     });
   }

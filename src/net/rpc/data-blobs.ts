@@ -87,11 +87,12 @@ const NO_SOURCE: readonly string[] = ['RANGE_GONE', 'BEYOND_TAIL', 'CORRUPT'];
 const OTHERS_MILLIS = 2000;
 
 /**
- * Waits for the scribes to build a data blob from its plan. Resolves as `askQuorum` does, but may give up earlier so
- * that the caller can fall back to a plain `write`.
+ * Waits until `quorum` scribes have built a data blob from its plan. Resolves with the scribes that have succeeded and
+ * those that have failed, as `askQuorum` does.
  *
- * A scribe that has succeeded, or has answered with a code in NO_SOURCE, could accept such a `write`. Once those
- * scribes form a quorum, this function waits at most `OTHERS_MILLIS` for the others.
+ * It gives up early if the caller could fall back to a plain `write`. A scribe could accept such a `write` if it has
+ * succeeded, or has failed with a code in NO_SOURCE. Once those scribes form a quorum, the others get at most
+ * `OTHERS_MILLIS` to answer.
  */
 function assembleOn(scribes: readonly Peer[], quorum: number, call: BlobCall): Promise<Gathered<Peer>> {
   const answers: Peer[] = [];
@@ -389,7 +390,7 @@ export function findDataBlobs(
  * all that do answer. Cold data blobs (ids up to `coldThrough`) are exempt, because the archive has them.
  *
  * Rejects with CHANGE_REFUSED if copies are still missing after a few seconds. The leaving scribe may have the only
- * copy of a data blob, so this function waits for its answer for as long as the link to it works.
+ * copy of a data blob, so this function waits for that scribe's list for as long as the link to the scribe works.
  */
 export function awaitReplicated(
   access: Access,

@@ -28,16 +28,16 @@ const WAIT_MILLIS = { min: 5, max: 100 };
 /** The reader abandons a scribe that takes this long to deliver entries that another scribe has. */
 const STALL_MILLIS = 1000;
 const RETRY_MILLIS = 100;
-/** A read fails after this long without progress, unless its `until` is Infinity. */
+/** Reading fails after this long without progress, unless it follows the log forever (see `ReadingEnd.until`). */
 const GIVE_UP_MILLIS = 15_000;
 /**
  * If all scribes that answer have dropped the next entry, a silent scribe may still have it. The reader waits this long
  * for the silent scribes.
  */
 const GONE_MILLIS = 2000;
-/** The size of one request. Large requests are faster on a busy scribe, where each request waits for its turn. */
+/** The bytes that one request asks for. Large requests are faster on a busy scribe, where each waits for its turn. */
 const READ_BYTES = 4 * 1024 * 1024;
-/** The size of one request of a throttled reader (see `isThrottled`) if the round trip is short. */
+/** The bytes that a throttled request asks for (see `isThrottled`) if the round trip is short. */
 const THROTTLED_READ_BYTES = 128 * 1024;
 /**
  * A throttled request grows with the round-trip time, so that a distant scribe gives about the same throughput as a
@@ -172,8 +172,9 @@ export async function readBatchAt(
 }
 
 /**
- * Reads the batches after the entry at `guess.index`. A request must also name that entry's term, and `guess.term` may
- * be too high. In that case the scribe refuses, with a hint that has the right term, and the read is repeated with it.
+ * Reads the batches after the entry at `guess.index`. A request must also name that entry's term, but `guess.term` is
+ * only an upper bound for it. If the term is too high, the scribe refuses, and names the right term in the reply's
+ * `hint`. The request is then repeated with that term.
  */
 async function readAfter(options: LogReaderOptions, guess: EntryId): Promise<ReadReply> {
   const link = await ReadLink.open({ ...options, withBulk: true, isThrottled: () => true });
@@ -313,9 +314,10 @@ class ClusterReader {
   /**
    * Polls all scribes once a second while reading from the scribe at `address`. Abandons that scribe, by aborting
    * `visit`, in two cases:
-   * - Another scribe knew at the previous poll that the next entry is committed, while this one has stalled or has
-   *   nothing more to deliver.
-   * - `end` is finite, the caller has waited for GIVE_UP_MILLIS, and this scribe is not among the `#holders`.
+   * - It lags: it has stalled or has nothing more to deliver, although another scribe already knew at the previous poll
+   *   that the next entry is committed.
+   * - Time is up: the caller has waited for GIVE_UP_MILLIS, and this scribe is not among the `#holders`. This case does
+   *   not apply if `end` is Infinity.
    */
   #watch(address: string, end: Index, visit: AbortController): void {
     /** The highest commit index of another scribe at the previous poll; 0 if no other scribe has the next entry. */
@@ -345,8 +347,8 @@ class ClusterReader {
 }
 
 /**
- * Yields the committed batches of each reply of one scribe, and polls for more until `end` is reached. Throws
- * RANGE_GONE, CORRUPT, BEYOND_TAIL or UNREACHABLE.
+ * Reads from one scribe until the index `end` is reached. For each reply, yields the batches in it that are committed,
+ * and the scribe's commit hint. Throws RANGE_GONE, CORRUPT, BEYOND_TAIL or UNREACHABLE.
  */
 async function* committedOver(
   link: ReadLink,

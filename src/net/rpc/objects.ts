@@ -163,14 +163,15 @@ export async function listObjects(
     const { objects } = await ask(holder, { kind: 'listObjects' }, 'objectList');
     return { address: holder.address, objects };
   };
-  // If the scribes have moved, `holders` may list each of them under its old and its new address, and half of the
-  // addresses are then certain to fail. So go on waiting as long as half of the addresses can still answer.
+  // If the scribes have changed their addresses, `holders` may list each scribe under both its old and its new address.
+  // Half of the addresses are then certain to fail. So do not give up as long as half of them can still answer.
   const gathered = await askQuorum(holders, enough, list, Math.min(enough, holders.length / 2));
   return { ...gathered, asked: holders.length };
 }
 
 /**
  * Call this before concluding that an object does not exist. Throws unless at least half of the scribes have answered.
+ * If a majority has stored the object, then any half of the scribes includes one that has it.
  */
 export function checkAbsence({ answers, failed, asked }: Listings): void {
   if (answers.length === 0 || 2 * answers.length < asked)
@@ -204,8 +205,8 @@ export async function describeObject(holders: readonly BlobHolder[], id: ObjectI
 }
 
 /**
- * After an object has failed its hash check, `piecesOfObject` tries its sources one at a time. For each such object,
- * this holds the position in `sources` of the source to try next.
+ * The objects that have failed their hash check. `piecesOfObject` reads such an object from one source at a time. The
+ * map holds the position in its parameter `sources` of the source to try next.
  */
 const suspects = new Map<ObjectId, number>();
 

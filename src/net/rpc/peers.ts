@@ -42,7 +42,8 @@ import {
 const TIMEOUT_MILLIS = 60_000;
 /**
  * How long a server may be silent before its link is closed. The time is long, because on a slow link the answer to a
- * ping queues behind blob data. Callers wait this long only if they cannot do without that server.
+ * ping queues behind blob data. A long time does little harm: callers go on as soon as other servers have given them
+ * the answers that they need.
  */
 const SILENCE_MILLIS = 5000;
 /**
@@ -365,8 +366,8 @@ export class StatusWatch {
   }
 
   /**
-   * Asks all known scribes for their status, then any new members that they list, and so on. Each round waits for all
-   * its requests, but once any scribe has answered, it waits only for the grace period of `askQuorum`.
+   * Asks all known scribes for their status, then any new members that they list, and so on. Once any scribe has
+   * answered, each round waits for the others no longer than GRACE_MILLIS.
    */
   async poll(): Promise<void> {
     const asked = new Set<string>();
@@ -437,9 +438,9 @@ interface Failed {
 }
 
 /**
- * The error codes that say little about a cause, from the most to the least informative. The function `failure` must
- * choose one code for the failures of several scribes. It prefers a code that is not listed here, and otherwise takes
- * the earliest in this list. RANGE_GONE is last, because "this does not exist" is true only if every scribe says so.
+ * The error codes that say little about a cause, from the most to the least informative. When several scribes fail,
+ * `failure` below reports only one of their codes: one that is not listed here if possible, or else the earliest in
+ * this list. RANGE_GONE is last, because "this does not exist" is true only if every scribe says so.
  */
 const VAGUE = ['UNREACHABLE', 'CONNECTION_LOST', 'CORRUPT', 'RANGE_GONE'];
 
@@ -457,8 +458,8 @@ export interface Gathered<T> {
 }
 
 /**
- * The scribes that have recently missed the grace period of `askQuorum`: for each address, until when it counts as a
- * straggler. The map is global, because storing a snapshot calls `askQuorum` about ten times, each time with new links.
+ * The stragglers (see `STRAGGLER`): for each address, the time until which that scribe counts as one. The map is global
+ * so that it outlives the links. Storing a snapshot calls `askQuorum` about ten times, each time with new links.
  * Waiting the full grace period for a dead scribe each time would slow the snapshot down while the log keeps growing.
  */
 const stragglers = new Map<string, number>();

@@ -42,8 +42,8 @@ const FILL_MILLIS = 400;
 /** TCP needs about this many round trips to reach its full speed. */
 const FILL_ROUND_TRIPS = 16;
 /**
- * Throughput is measured with bursts of data, which double in size until one waits about this long in the link's queue.
- * Much larger bursts could delay heartbeats and cause an election.
+ * Throughput is measured with bursts of data. The bursts double in size until the end of a burst waits about this long
+ * in the link's queue. Much larger bursts could delay heartbeats and cause an election.
  */
 const QUEUE_MILLIS = 30;
 const MAX_BURST_BYTES = 8 * 1024 * 1024;

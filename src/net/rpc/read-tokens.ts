@@ -15,8 +15,9 @@ import type { Access } from '../security.ts';
 import { ask, askAny, askQuorum, type Peer, Peers } from './peers.ts';
 
 /**
- * Two ages of a scribe's key. At the age `renewed`, a worker fetches the key again. At the age `used`, the worker stops
- * signing with the key. Scribes accept a key for 30 s, which leaves the client time to use its token.
+ * Age limits for a scribe's key on a worker. When the key is `renewed` milliseconds old, the worker fetches it again.
+ * When it is `used` milliseconds old, the worker stops signing with it. Scribes accept a key for 30 s, which leaves the
+ * client time to use its token.
  */
 const KEY_MILLIS = { renewed: 5000, used: 15_000 };
 

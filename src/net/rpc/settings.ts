@@ -65,7 +65,7 @@ export interface SettingsLeaseOptions {
   readonly names: readonly (keyof Settings)[];
   /**
    * Applies `override` on top of the settings that the server was started with, and returns all settings now in force.
-   * If it throws, it must have changed nothing.
+   * The argument holds layers 2 and 3, already merged. If this function throws, it must have changed nothing.
    */
   apply(override: Settings): Settings;
   readonly clock: Pick<Clock, 'now' | 'setTimer'>;
@@ -79,6 +79,7 @@ export class SettingsLease {
   /** The settings that would be in force without the override. They include the kept settings. */
   #configured: Settings;
   #inForce: Settings;
+  /** The current override, with the end of its lease; null if there is none. */
   #held: { readonly settings: Settings; readonly until: number; cancel(): void } | null = null;
 
   constructor(options: SettingsLeaseOptions) {

@@ -41,8 +41,8 @@ export async function storeSnapshot(
 
 /**
  * Marks a stored snapshot as verified, and resolves when a quorum has recorded that durably. The `Retention` says how
- * much of the log before the snapshot the scribes keep; a later call can change it. After an error the outcome is
- * unknown: if even one scribe has recorded the verification, the others learn it from that scribe.
+ * much of the log before the snapshot the scribes keep; a later call can change it. After an error, the snapshot may
+ * still become verified: if even one scribe has recorded the verification, the others learn it from that scribe.
  */
 export function markVerified(
   access: Access,
@@ -95,8 +95,8 @@ export interface ListedSnapshot {
 }
 
 /**
- * Returns the verified snapshots of the scribes that answer, newest first. If no snapshot is found and fewer than half
- * of the scribes have answered, rejects with the errors of the scribes that did not answer.
+ * Returns the verified snapshots of the scribes that answer, newest first. An empty result is trusted only if at least
+ * half of the scribes have answered. If fewer have, this function rejects with the errors of the others.
  */
 export async function listSnapshots(
   access: Access,
@@ -129,7 +129,11 @@ export const readSnapshot = (
   signal?: AbortSignal,
 ): AsyncGenerator<Uint8Array, void> => readObject(access, scribes, idOfSnapshot(snapshot), signal);
 
-/** Asks a worker to take a snapshot. Resolves when the snapshot is verified. Rejects with the worker's refusal. */
+/**
+ * Asks a worker to take a snapshot. Resolves when the snapshot is verified. Rejects with the worker's refusal.
+ *
+ * @param queries Recent queries with which to verify the snapshot. A leader passes them when it delegates to a learner.
+ */
 export async function requestSnapshot(connection: Connection, queries?: readonly Uint8Array[]): Promise<Snapshot> {
   return (await ask(connection, { kind: 'takeSnapshot', ...(queries && { queries }) }, 'snapshotDescription')).snapshot;
 }

@@ -118,7 +118,7 @@ export class History {
     const name = peer.role === 'scribe' ? peer.scribeId : peer.identity.workerId;
     if (name === LOG_READER) return; // A client that reads the log is not a server, so its links are not recorded.
     this.#names.set(key, { name, role: peer.role });
-    // The key includes the role, because the scribe and the worker of a node have the same name.
+    // `#lost` stores the role with the name, because the scribe and the worker of a node have the same name.
     if (this.#lost.delete(`${peer.role} ${name}`)) this.note('linked', { who: name, detail: peer.role });
   }
 
@@ -132,8 +132,8 @@ export class History {
   }
 
   /**
-   * Starts sampling. At the end of each interval, records how much `total` has grown and the percentiles of the values
-   * added to `durations`, and then calls `intervalEnds`.
+   * Starts sampling. At the end of each interval, records a sample and then calls `intervalEnds`. The sample has the
+   * growth of `total` during the interval, and percentiles of the values that were added to `durations` in that time.
    */
   sample(total: () => number, durations: Durations, intervalEnds: () => void = () => {}): void {
     let before = total();

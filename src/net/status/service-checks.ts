@@ -95,7 +95,7 @@ function fits(value: unknown, shape: Rule): boolean {
 export const servicesOf = ({ services }: ServicesStatus): readonly (readonly [string, ServiceStatus])[] =>
   Object.entries(services ?? {}).filter(([, status]) => fits(status, shaped(STATUS_FIELDS)));
 
-/** Twice the usual limit, because a status combines two lists: a server's own alarms and its certificate alarms. */
+/** A status combines two lists of up to MAX_ALARMS each: the server's own alarms and its certificate alarms. */
 const MAX_ALARMS_OF_PEER = 2 * MAX_ALARMS;
 
 /**

@@ -9,7 +9,8 @@ import type { Severity } from '../../base/alarms/alarms.ts';
 export type Health = 'good' | Severity;
 
 /**
- * One value at the top of the dashboard and of `top`. For example: label `Mail`, value `12`, note `waiting to be sent`.
+ * One tile of the dashboard and of `scriptorium top`, shown above the tables. For example: label `Mail`, value `12`,
+ * note `waiting to be sent`.
  */
 export interface StatusTile {
   /** What is measured. */
@@ -47,7 +48,7 @@ export interface ServiceStatus {
    * @defaultValue one line with the name of the service and those fields of `stats` that are not objects or arrays
    */
   readonly lines?: readonly string[];
-  /** Values for the top of the dashboard and of `top`. */
+  /** Tiles for the dashboard and for `scriptorium top`. */
   readonly tiles?: readonly StatusTile[];
   /** Tables for the dashboard and for `top`. */
   readonly tables?: readonly StatusTable[];

@@ -55,7 +55,8 @@ export interface DataBlobsStatus {
    */
   readonly excessBytes?: number;
   /**
-   * Room in bytes for cold data blobs, which the scribe has deleted because they are archived, and may fetch again.
+   * How many bytes of cold data blobs the scribe has room to fetch again. (A cold data blob is one that the archive
+   * has, so the scribe may have deleted its own copy.)
    * Absent in older versions.
    */
   readonly spareBytes?: number;
@@ -172,7 +173,7 @@ export interface ScribeStatus extends SettingsStatus {
   readonly maxLeaseMillis: number;
   /** The scribe's recent events and load. */
   readonly history: HistoryStatus;
-  /** The scribe's machine and process. */
+  /** The computer that the scribe runs on, and the scribe's process. */
   readonly host: HostStatus;
   /** Why this disk may lose acknowledged writes in a power cut, according to the kernel; null if no risk is known. */
   readonly durabilityWarning: string | null;
@@ -235,8 +236,9 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   /** The settings of the running code, as they were given. The hash `code` covers them. Absent if there are none. */
   readonly machineSettings?: Readonly<Record<string, unknown>>;
   /**
-   * The major version of Node.js that the leader ran when it answered the commands that this worker applied last.
-   * Absent if the log does not record the version, or if the state machine's results cannot depend on the version.
+   * The major version of Node.js that produced the answers to this worker's last applied commands, which is the version
+   * of the leader at that time. Absent if the log does not record it, or if the state machine's results cannot depend
+   * on the version.
    */
   readonly answeringNodeMajor?: number;
   /**
@@ -276,7 +278,10 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   readonly configuration: IndexedConfiguration;
   /** Index of a log entry that this worker needs but no scribe can deliver (R31). Null unless the worker has halted. */
   readonly haltedAt: number | null;
-  /** A committed entry that this leader's log lacks; null if none is known. Its `knownBy` is the reporting server. */
+  /**
+   * A committed entry that this leader's log lacks; null if none is known. `knownBy` names the server that knows the
+   * entry to be committed.
+   */
   readonly missing: MissingEntry | null;
   /** The index of the last entry in the worker's log, which may not be committed yet. */
   readonly tailIndex: number;
@@ -310,7 +315,7 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   readonly stages: Readonly<Record<string, Readonly<Record<number, number>>>>;
   /** The worker's recent events and load. */
   readonly history: HistoryStatus;
-  /** The worker's machine and process. */
+  /** The computer that the worker runs on, and the worker's process. */
   readonly host: HostStatus;
 }
 

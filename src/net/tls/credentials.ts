@@ -28,7 +28,7 @@ import { random } from '../../base/random.ts';
 import { type CertifiedName, nameIn, uriOf } from './certified-name.ts';
 import { certificatesIn, isSignedBy, serialOf, serialsIn } from './signatures.ts';
 
-/** If the files cannot be loaded at startup, they may be half replaced. They are read again after this time. */
+/** If the files cannot be loaded at startup, someone may be replacing them. A second attempt follows this pause. */
 const REPLACED_MILLIS = 200;
 /**
  * When an authority is removed from `ca.crt`, the connections that relied on it must be closed and reopened. A leader
@@ -185,7 +185,7 @@ export class Credentials {
   /** Where the files are read from. */
   readonly directory: string;
   readonly #log: Logger;
-  /** Alarms about these credentials. They do not belong to one server, because several may share the credentials. */
+  /** Alarms about these credentials. They are kept here and not in a server, because servers may share credentials. */
   readonly #alarms: Alarms;
   #material: Material;
   readonly #stop: () => void;
@@ -237,7 +237,7 @@ export class Credentials {
     return this.#material.name;
   }
 
-  /** When the certificate that expires first in our chain became valid, in milliseconds since 1970. */
+  /** The start of the validity of the certificate that determines `endsMillis`, in milliseconds since 1970. */
   get startsMillis(): number {
     return startOf(firstToEnd(this.#material.chain));
   }
@@ -348,8 +348,8 @@ export class Credentials {
   }
 
   /**
-   * Checks the certificate `shown[0]` with which code was signed (code-signature.ts). Returns null if it is trusted,
-   * and otherwise the reason. Dates are not checked.
+   * Returns why the signer of some code (code-signature.ts) is not trusted, or null if it is. Dates are not checked.
+   * @param shown The signer's certificate, followed by the issuers that came with it.
    */
   whyNotSigner(shown: Chain): string | null {
     const chain = this.#chainOf(shown);

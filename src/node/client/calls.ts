@@ -32,7 +32,10 @@ const REDIRECTS = 2;
 export class Backoff {
   readonly #clock: Pick<Clock, 'now'>;
   #pauseMillis = 0;
-  /** Failures before this time do not double the pause again, because one lost connection fails many calls together. */
+  /**
+   * Until this time, further failures do not double the pause again. One lost connection fails many calls together, and
+   * that should count as one failure.
+   */
   #roundEndsAt = Number.NEGATIVE_INFINITY;
   #redirects = 0;
   #isRedirected = false;
@@ -90,7 +93,7 @@ export class Call<T> {
   evenIfFull = false;
   /** True for a benchmark's call that no state machine sees. It needs no session, because duplicates do no harm. */
   isSynthetic = false;
-  /** True if the latest attempt has been sent and is one that can change the state. */
+  /** True if the latest attempt was sent and may change the state. It stays false for a read. */
   sent = false;
   #ended: (() => void) | null = null;
   /** True if an earlier attempt was sent and never answered, so that it may have taken effect. */
@@ -238,7 +241,8 @@ export class Call<T> {
    * `unknown`. Otherwise the outcome is `not-executed`.
    */
   giveUp(why: string, sentCode: 'ABORTED' | 'DEADLINE_EXCEEDED', cause?: unknown): void {
-    // If no quorum was reachable or the worker is halted, report that error, because it explains the missed deadline.
+    // If the command had no effect and missed its deadline, prefer an error that explains why: no quorum was reachable,
+    // the worker is halted, or a server refuses this client (`isRefusal`).
     const { mayTakeEffect } = this;
     const refusal = this.#refusal ?? (this.#awaited === null ? null : this.#awaited.#refusal);
     if (
@@ -275,7 +279,7 @@ export class Call<T> {
 }
 
 export class Calls {
-  /** The ends of the linked list of open calls. A Set would cost more than all the other work for a call. */
+  /** The open calls form a linked list, because keeping a call in a Set would cost more than all other work for it. */
   #first: Call<never> | null = null;
   #last: Call<never> | null = null;
   #cancelSweep: (() => void) | null = null;
@@ -339,13 +343,13 @@ export class Calls {
   }
 
   /**
-   * Schedules the next sweep, which rejects the calls that are past their deadline. After the timer, the sweep waits
-   * until the answers that have already arrived are processed, so that their calls do not expire.
+   * Schedules the next sweep, which rejects the calls that are past their deadline. When the timer fires, the sweep
+   * first lets the process read the answers that have already arrived, so that those calls do not expire.
    */
   #sweepLater(): void {
     this.#cancelSweep = systemClock.setTimer(SWEEP_MILLIS, () => {
-      // Read the clock now, not in the sweep. A callback may block the event loop before the sweep runs, and a call
-      // whose answer arrives during that time must not expire.
+      // Read the clock now, not in the sweep. Other code may block the event loop between now and the sweep. A call
+      // whose deadline passes during that time must not expire, because its answer may be waiting unread.
       const now = systemClock.now();
       this.#cancelSweep = systemClock.soon(() => this.#sweep(now));
     });

@@ -372,14 +372,16 @@ export class Client implements LogService {
     if (gathered.every(({ call }) => call.settled)) return;
     try {
       const connection = await this.#finder.connection();
-      // Skip calls that have already settled. Their callers have received an error that says "not executed".
+      // Skip calls that have ended in the meantime, for example at their deadline. Their callers may have been told
+      // that the commands were not executed.
       const frame = gathered.filter(({ call }) => !call.settled);
       if (frame.length === 0) return;
       const memory = framePool.take(frame.reduce((bytes, { commands }) => bytes + commands.bytes, PROPOSAL_HEAD_BYTES));
       const { commands } = frame[0]!;
       const build = proposalOf(frame, memory);
-      // The header of a frame is normally written in place, in front of each piece of an out-of-line value. If the
-      // value is "lent", a link may still be sending an earlier attempt from that memory, so the pieces are copied.
+      // An out-of-line value is sent in pieces, one per frame. Normally each frame's head is written in place, in front
+      // of its piece. But if the value is "lent", a link may still be sending an earlier attempt from that memory. The
+      // memory must then not change, so the pieces are copied.
       const { outOfLineValue, isOutOfLineValueLent } = commands;
       const encode = (request: number) =>
         outOfLineValue === undefined

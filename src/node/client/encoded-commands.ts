@@ -34,8 +34,8 @@ export class EncodedCommands {
   #outOfLineMemory: Buffer[] | null = null;
 
   /**
-   * @param from - Either the initial capacity in bytes of an empty instance, or a buffer with commands that are already
-   * encoded. Such a buffer is used without a copy, and no commands may be added to it.
+   * @param from - A number creates an empty instance with that capacity in bytes. A buffer holds commands that are
+   * already encoded. The buffer is used without a copy, and no commands may be added to it.
    * @param count - The number of commands in `from`, if that is a buffer.
    */
   constructor(from: number | Buffer, count = 0) {

@@ -28,8 +28,8 @@ const DIAL_ROUND_TRIPS = 4;
 export interface LeaderFinderOptions extends Omit<ConnectionOptions, 'address' | 'toldOfWorkers' | keyof Access> {
   readonly access: Access;
   /**
-   * If true, the client learns the addresses of other workers. If false, it uses only the given addresses. It then also
-   * has a shorter timeout for connecting, so that the application can soon try newer addresses.
+   * If true, the client learns the addresses of other workers. If false, it uses only the given addresses, and gives up
+   * an attempt to connect sooner, so that the application can soon try newer addresses.
    */
   readonly discover: boolean;
   /** Runs before each attempt to connect. If it rejects, the attempt fails with that error. */
@@ -122,9 +122,9 @@ export class LeaderFinder {
   }
 
   /**
-   * Chooses the error to report when no worker could be reached. A refusal to connect, such as for a wrong certificate
-   * or cluster, ends the call, whereas UNREACHABLE leads to a retry. So a refusal is reported as UNREACHABLE if it may
-   * be temporary:
+   * Chooses the error to report when no worker could be reached. If a server has refused the connection, for example
+   * because of a wrong certificate or cluster, reporting that refusal ends the call. Reporting UNREACHABLE leads to a
+   * retry. So a refusal is reported as UNREACHABLE if it may be temporary, which it may be in each of these cases:
    * - Only some addresses in the options have refused. Unrelated servers may have taken over those addresses.
    * - A certificate was refused, but this client has connected before. The certificates may be in the middle of a
    *   rotation.
@@ -485,8 +485,8 @@ class StandbyConnections {
 }
 
 /**
- * An address such as a load balancer's may lead to several workers. If the worker behind it has been refusing requests
- * for this long, the client dials the address again, in the hope of reaching another worker.
+ * An address such as a load balancer's may lead to several workers. If the worker behind it has been answering for this
+ * long that it does not lead, the client dials the address again, in the hope of reaching another worker.
  */
 const REDIAL_MILLIS = 1_000;
 
@@ -500,8 +500,8 @@ class RelayFallback {
   /** For each connection whose worker was asked to relay: to which leader, and when it was asked. */
   readonly #relays = new WeakMap<Connection, { readonly leader: string; readonly since: number }>();
   /**
-   * For each connection: when its worker first and last answered that it does not lead. A pause of REDIAL_MILLIS
-   * between two such refusals starts the count again.
+   * For each connection: when its worker first and last answered that it does not lead. If two such answers are at
+   * least REDIAL_MILLIS apart, the later one becomes the new `first`.
    */
   readonly #refusals = new WeakMap<Connection, { readonly first: number; readonly last: number }>();
 
@@ -522,8 +522,8 @@ class RelayFallback {
   }
 
   /**
-   * Returns true if the client should stay with `worker`, because the `leader` that it names is unreachable. In that
-   * case the worker is asked to relay, and gets `timeoutMillis` to begin.
+   * Returns true if the client should stay with `worker`, because the `leader` that it names is unreachable. The first
+   * such call asks the worker to relay. If it still refuses requests `timeoutMillis` later, the result is false.
    */
   staysWith(worker: Connection, leader: string, timeoutMillis: number): boolean {
     if (leader !== this.#unreached) {

@@ -38,7 +38,8 @@ export interface LogService {
   /**
    * Appends one command of at most 1 MiB. Resolves when a quorum of scribes has fsynced it and the state machine has
    * applied it. Commands that are proposed in one tick with equal options are sent together, which is much faster.
-   * The results of commands that are sent together are limited to 8 MiB in total, and those of a log batch to 16 MiB.
+   * The results of commands that are sent together may total 8 MiB. The leader may put the commands of several callers
+   * into one batch of the log, whose results may total 16 MiB.
    * @example const { index, result } = await client.propose(Buffer.from('add 5'), { deadlineMillis: 2000 });
    * @throws COMMAND_FAILED with the state machine's message, and its `code` as `cause.code`; TOO_LARGE, with outcome
    * `executed` if only the result was dropped; MEMORY_FULL, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED,

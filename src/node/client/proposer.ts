@@ -4,9 +4,11 @@
  * the function that sends a call.
  *
  * Commands that are proposed one by one in the same tick are joined into one call. Each call gets a number in a session
- * (session.ts), so that it can be sent again after a lost answer without being applied twice (C01). A session is opened
- * by logging an empty entry, and calls wait until that entry is committed. The proposer opens a session for the first
- * call, and again whenever the current session has expired, has been idle too long, or spans too many calls.
+ * (session.ts), so that it can be sent again after a lost answer without being applied twice (C01).
+ *
+ * A session is opened by logging an empty entry, and calls wait until that entry is committed. The proposer opens a
+ * session for the first call. It opens a new one when the current session has expired or has been idle too long, or
+ * when too many calls have followed the session's oldest unanswered call.
  */
 import { systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
@@ -197,11 +199,11 @@ export class Proposer {
     let deadlineMillis = MIN_OPENING_MILLIS;
     for (const { call } of this.#waiting) deadlineMillis = Math.max(deadlineMillis, call.remainingMillis);
     const opened = this.#calls.start<Proposed>({ deadlineMillis }, (opening) => {
-      // Open the session even if the leader's memory is full. A waiting call may be one that deletes data.
+      // Open the session even if the leader's memory is full. A waiting call may delete data, and so free memory.
       opening.evenIfFull = true;
       this.#opening = opening;
       for (const { call } of this.#waiting) call.waitFor(opening);
-      // The session number 0 asks the workers to open a session. The entry's log index becomes the real number.
+      // A session whose id is 0 asks the workers to open a session. The log index of this entry becomes the real id.
       opening.assignNumber(new Session(0, key, 0));
       this.#send(opening, EncodedCommands.of(NO_COMMAND));
     });
@@ -292,7 +294,7 @@ class SharedCall {
     return promise;
   }
 
-  /** Gives each caller its own result or error. Throws an error that affects all callers, such as SESSION_EXPIRED. */
+  /** Gives each caller its own result or error. If the whole call has failed, as with SESSION_EXPIRED, it throws. */
   resolve(proposed: Proposed): void {
     assert(this.#callers.length === this.commands.count, 'each command of a shared call has one waiting caller');
     const firstIndex = firstIndexOf(proposed);

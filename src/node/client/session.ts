@@ -1,8 +1,10 @@
 /**
  * A client's session, which makes retries safe (C01). The session numbers each call that changes the state. The workers
  * remember the answer for each number. A call that is sent again is therefore not applied again, and gets its original
- * answer. A call is open while the client may still resend it. Each call also carries the lowest number of any open
- * call, so that the workers can forget the answers to all lower numbers.
+ * answer.
+ *
+ * A call is *open* while the client may still resend it. Every call carries, besides its own number, the number of the
+ * oldest open call. The workers can then forget the answers to all older calls.
  */
 
 import { assert } from '../../core/assert.ts';

@@ -23,7 +23,10 @@ export interface BlockSource {
   readonly counter: SharedArrayBuffer;
 }
 
-/** The reason for ending the thread when the blocks of a snapshot cannot be read. `cause` is the read error. */
+/**
+ * The error with which the state machine's thread is terminated if the blocks of its snapshot cannot be read. `cause`
+ * is the read error.
+ */
 export class SourceFailed extends Error {}
 
 /** The sending end of the feed, in the worker's thread. */
@@ -38,8 +41,8 @@ export class BlockFeed {
   #wake: () => void = () => {};
 
   /**
-   * `progress` is called whenever the state machine's thread asks for a block or is sent one. `isBusy` is false if that
-   * thread is now waiting for a block.
+   * `progress` is called whenever the state machine's thread asks for a block or is sent one. `isBusy` is true if that
+   * thread has been sent every block that it asked for, and false if it is waiting for one.
    */
   constructor(progress: (isBusy: boolean) => void) {
     const { port1, port2 } = new MessageChannel();
@@ -102,7 +105,9 @@ export function* receiveBlocks({ port, counter }: BlockSource): Generator<Uint8A
   const sent = new Int32Array(counter);
   for (;;) {
     port.postMessage(null);
-    let seen = Atomics.load(sent, 0); // read before checking the port, or a message sent in between would not wake us
+    // Read the counter before checking the port. In the other order, a message sent between the two steps would already
+    // be counted in `seen`, and the wait below would sleep although the message is there.
+    let seen = Atomics.load(sent, 0);
     let received = receiveMessageOnPort(port);
     while (received === undefined) {
       Atomics.wait(sent, 0, seen);

@@ -33,9 +33,10 @@ export interface BuiltInStateMachine extends StateMachine {
   apply(command: Uint8Array, context: BuiltInEntryContext): Uint8Array | undefined;
   /**
    * Announces the open data blob, which receives the out-of-line values of all commands until the next call of this
-   * method. The id 0 means that no data blob is open. The state machine must keep the id in its state, so that it can
-   * report the open data blob as needed even while no value in it is. Otherwise the scribes could delete that data
-   * blob. This method must not throw.
+   * method. The id 0 means that no data blob is open. This method must not throw.
+   *
+   * The state machine must keep the id in its state, and must always list the open data blob among those that it needs,
+   * even while it needs none of the values in it. Otherwise the scribes could delete that data blob.
    */
   packOpened?(dataBlob: number, context: EntryContext): void;
 }

@@ -76,8 +76,9 @@ async function bundleSource(entry: string, onPath?: (path: string) => void): Pro
     const importsProcess = imports.some(({ specifier }) => PROCESS_MODULE.test(specifier));
     const joined = importsProcess ? await joinFiles(esbuild, entry, [PROCESS_AS_GLOBAL, ...plugins]) : built;
     // esbuild keeps some line breaks and comments of the source, so reformatting the source would change the hash. To
-    // prevent that, the text is printed without white space (`dense`), and then again in a uniform layout. The first
-    // print also marks each use of a global such as `process` for `checkHostAccess`, and the second removes the marks.
+    // prevent that, the text is printed twice more: first without white space (`dense`), and then in a uniform layout.
+    // The first print also marks each use of a global such as `process`, so that `checkHostAccess` can find those uses.
+    // The second print removes the marks.
     //
     // Byte-level machines are not reprinted, because their hashes would then differ from those that existing logs have
     // recorded. Moving to another hash takes a code upgrade, which a machine without snapshots cannot have.
@@ -86,8 +87,8 @@ async function bundleSource(entry: string, onPath?: (path: string) => void): Pro
       define: MARK_HOST_GLOBALS,
     });
     checkHostAccess(dense, imports, directory);
-    // The dense text cannot be the final bundle. In Node.js 24, a failing `assert` parses its own source line, and
-    // throws a SyntaxError if that line begins inside a template literal.
+    // The second print is needed because the dense text can break `assert`. In Node.js 24, a failing `assert` parses
+    // its own source line, and throws a SyntaxError if that line begins inside a template literal.
     const { code, map } = await printAgain(esbuild, dense.code, dense.map, unmarkHostGlobals(dense.code));
     const text = runtime.seal(code);
     return { hash: hashOf(text), text, map, packages: [...packages.values()] };

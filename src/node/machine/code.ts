@@ -59,8 +59,8 @@ export interface MachineRuntime {
   /** Returns the text with the runtime's version added, so that the bundle's hash covers that version. */
   seal(text: string): string;
   /**
-   * Returns the texts that the bundle `sealed` would have if earlier versions of the runtime had sealed it, one for
-   * each version that is still supported. Their hashes let a worker recognize its own source code under an older seal.
+   * Takes the text of a sealed bundle, and returns it as each earlier, still supported version of the runtime would
+   * have sealed it. With the hashes of these texts, a worker recognizes its own source code under an older seal.
    */
   earlierSeals(sealed: string): string[];
   /** Calls `evaluate`, which runs a bundle's top level. Rejects if an unsupported version has sealed the bundle. */
@@ -114,8 +114,8 @@ export const hashOf = (text: string): string => createHash('sha256').update(text
  */
 export function withSettings({ settings: _, ...code }: Omit<Bundle, 'hash'>, settings: string | undefined): Bundle {
   if (settings === undefined) return { ...code, hash: hashOf(code.text) };
-  // The zero byte is an unambiguous separator, because JSON contains none. Nor can this text equal that of a bundle
-  // without settings, because no valid module begins with JSON followed by a zero byte.
+  // Different inputs never give the same string to hash. JSON contains no zero byte, so the separator is unambiguous.
+  // And the string cannot be the text of a bundle without settings: no valid module begins with JSON and a zero byte.
   return { ...code, settings, hash: hashOf(`${settings}\0${code.text}`) };
 }
 
@@ -157,8 +157,8 @@ export function namingCommand(name: string, code?: MachineCode): CodeUpgrade {
 }
 
 /**
- * Adds the leader's major version of Node.js to a naming command. The version is stored in `from.file`, which is
- * otherwise unused, because a naming command replaces no code.
+ * Adds the leader's major version of Node.js to a naming command. The version overwrites `from.file`. In other code
+ * upgrades that field names the code that is replaced, but a naming command replaces no code.
  */
 export const namedOn = (nodeMajor: number, { from, to }: CodeUpgrade): CodeUpgrade => ({
   from: { ...from, file: `Node.js ${nodeMajor}` },

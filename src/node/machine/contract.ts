@@ -19,7 +19,7 @@ export interface EntryContext {
   random(): number;
 }
 
-/** The second argument of `restore` when new code takes over the state in a code upgrade. */
+/** The second argument of `restore` in a code upgrade, in which new code loads a snapshot that the old code made. */
 export interface CodeChange {
   /** The code that has run so far. */
   readonly from: MachineCode;
@@ -44,7 +44,8 @@ export interface StateMachine {
   apply(command: Uint8Array, context: EntryContext): Uint8Array | undefined;
   /**
    * Answers a query without changing the state. The answer must depend on the state alone, and not on a clock or on
-   * counters of this instance, because snapshots are verified by comparing answers. An answer is limited to 4 MiB.
+   * counters of this instance, because a worker verifies a snapshot by checking that the restored state gives the same
+   * answers as the original. An answer is limited to 4 MiB.
    */
   read(query: Uint8Array): Uint8Array;
   /**
@@ -88,8 +89,8 @@ export interface StateMachine {
   /**
    * Called when the cluster was restored from a backup or recovered from surviving disks, before any command of the new
    * cluster. The newest entries of the old cluster may be lost, and clients may still have ids that those entries
-   * created. To avoid handing out such an id again, derive new ids from `context.index`: the old cluster never used
-   * this index. This method must not throw.
+   * created. To avoid handing out such an id again, derive new ids from `context.index`, which is an index that the old
+   * cluster never used. This method must not throw.
    */
   clusterRestored?(mark: RestoreMark, context: EntryContext): void;
   /** Called instead of `apply` for a command that an operator skips with `scriptorium skip`. It must not throw. */

@@ -7,7 +7,7 @@
 import { createHash } from 'node:crypto';
 import { ScriptoriumError } from '../../base/errors.ts';
 
-/** The worker stops retrying after this many crashes between which the state machine applied no new log entry. */
+/** The worker stops retrying after this many crashes in a row, with no new log entry applied in between. */
 const MAX_CRASHES_WITHOUT_PROGRESS = 3;
 const MAX_FATAL_QUERIES = 1024;
 

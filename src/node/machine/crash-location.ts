@@ -3,7 +3,7 @@
  * host.ts) reads the record to notice that the state machine is stuck, and to find the cause of a crash.
  */
 
-/** The shared memory holds `run` and `at` (see `Place`). `run` is 0 while no command or query is running. */
+/** The shared memory holds `run` and `at` (see `Place`). `run` is 0 while the state machine's code is not running. */
 const FIELDS = 2;
 
 export interface Place {

@@ -18,7 +18,8 @@ export class Entry implements BuiltInEntryContext {
   #stream = 0;
 
   constructor(index: number, term: number, timestampMillis: number, outOfLineValue?: DataBlobRange) {
-    // Bundles that are already stored in logs and archives use the names `body` and `pack` (see built-in-contract.ts).
+    // `body` is the former word for an out-of-line value, and `pack` for a data blob. The names must stay, because
+    // bundles that are already stored in logs and archives use them (see built-in-contract.ts).
     this.body = outOfLineValue && {
       pack: outOfLineValue.dataBlob,
       offset: outOfLineValue.offset,

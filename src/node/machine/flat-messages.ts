@@ -117,7 +117,7 @@ export function flattenResults({ bytes, stateHashes, thrown, reports, sectionByt
   return flat;
 }
 
-/** Returns the encoded results of each batch, or null for a batch without results. Results are always Buffers. */
+/** Returns the encoded results of each batch as a `Buffer`, or null for a batch without results. */
 export function unflattenResults(flat: FlatResults): (Uint8Array | null)[] {
   const sections: (Uint8Array | null)[] = [];
   let offset = 0;

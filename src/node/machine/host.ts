@@ -158,8 +158,8 @@ export class MachineHost {
   /** The settings of the loaded state machine, as the user gave them. */
   settings: MachineSettings = {};
   /**
-   * After each `apply`, `applied` gets the result of the state machine's `report` method, which is meant for its
-   * services. `changed` is called after other code has been loaded.
+   * Callbacks for the worker's services. `applied` is called after each `apply`, with the result of the state machine's
+   * `report` method. `changed` is called after other code has been loaded.
    */
   observer: { applied(reports: Reports): void; changed(): void } | null = null;
   /** Called with the state hashes that were computed during a call of `apply`, before that call resolves. */
@@ -375,10 +375,11 @@ export class MachineHost {
    * must not be called until this call has ended, but `read` may.
    *
    * An upgrade with `replays` does not pass the state on. Instead, a new host must rebuild the state by replaying the
-   * log with the new code. So this call records the upgrade in `library.standIns`, and rejects. When the new host
-   * reaches an earlier entry that names the old code, it loads the new code in its place.
-   * @param position - The log index for which to choose the code: only recorded upgrades after this index can replace
-   * `command.to`. A caller that is about to restore a snapshot passes the snapshot's index.
+   * log with the new code. So this call records the upgrade in `library.standIns`, which outlives this host, and
+   * rejects. When the new host reaches an earlier entry that names the old code, it finds that record, and loads the
+   * new code as a "stand-in" for the old code.
+   * @param position - The log index at which the loaded code will start to run. Only an upgrade that comes after this
+   * index can supply a stand-in for `command.to`. Before restoring a snapshot, pass the index of that snapshot.
    * @throws CODE_MISSING if the code cannot be found or loaded here, or the log is for another state machine.
    * STATE_MACHINE_FAILED if the upgrade requires a replay, or if passing the state on fails, which ends the thread.
    */
@@ -453,7 +454,10 @@ export class MachineHost {
     await this.#thread.stop();
   }
 
-  /** Throws SNAPSHOT_REFUSED. A caller cannot check this in advance, because the log or a snapshot selects the code. */
+  /**
+   * Throws SNAPSHOT_REFUSED unless the loaded code can take and restore snapshots. This is not an assertion, because a
+   * caller cannot know in advance which code the log or a snapshot will select.
+   */
   #checkCanSnapshot(): void {
     if (this.#canSnapshot) return;
     throw new ScriptoriumError('SNAPSHOT_REFUSED', `${this.#loaded.file} has no \`snapshot\` and \`restore\``);
@@ -590,7 +594,9 @@ export class MachineHost {
     const error = new ScriptoriumError('STATE_MACHINE_FAILED', message, { cause });
     this.#crash = error;
     this.#close(error);
-    void this.#thread.stop(); // otherwise the thread pool would start a replacement thread and keep it running
+    // The thread belongs to a pool of size one (machine-thread.ts). Unless it is stopped, the pool would start a
+    // replacement thread and keep it running.
+    void this.#thread.stop();
     for (const listener of this.#crashListeners) listener(error);
   }
 

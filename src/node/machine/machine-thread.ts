@@ -13,8 +13,8 @@ import type { MemoryGauge } from './memory/memory-gauge.ts';
 import type { Reply, Task } from './tasks.ts';
 
 /**
- * The size of V8's young generation. It is smaller than Node's default of 48 MiB, with which a garbage collection takes
- * up to 40 ms if the state's values have a few KiB each.
+ * The size of V8's young generation. Node's default of 48 MiB is too large: if the state's values have a few KiB each,
+ * one garbage collection then takes up to 40 ms.
  */
 const YOUNG_GENERATION_MEBIBYTES = 12;
 
@@ -107,8 +107,8 @@ export class MachineThread {
   }
 
   /**
-   * Adds listeners that save in `#cause` why a thread died. They are prepended, because the pool's own listeners emit
-   * 'workerDestroy', whose handler passes `#cause` to `died`.
+   * Adds listeners that save in `#cause` why a thread died. They must run before the pool's own listeners, because the
+   * pool then emits 'workerDestroy', and the handler of that event already reads `#cause`.
    */
   #watch(): void {
     for (const thread of this.#pool.threads) {

@@ -33,7 +33,10 @@ import type { StateHash } from './state-hash.ts';
 import type { ApplyOutcome, ApplyTask, PlacedBatch, ReadOutcome, ReadTask, Reports } from './tasks.ts';
 import { ThrownErrors } from './thrown-errors.ts';
 
-/** The runner stops answering a task's queries when the answers reach this size. The host resends the other queries. */
+/**
+ * The runner stops answering a task's queries when the answers reach this size. `MachineHost` then sends the remaining
+ * queries again.
+ */
 const ENOUGH_ANSWER_BYTES = 16 * 1024 * 1024;
 
 export const MAX_DIGEST_CHARACTERS = 64;
@@ -43,7 +46,7 @@ const SESSION_OPENED = encodeResults([{ failed: false, bytes: new Uint8Array(0) 
 
 const SKIPPED = 'this command was not applied: it ended the state machine, and an operator had it skipped';
 
-/** Yields only the state machine's own pieces of a snapshot. Skips the session table and the checksum before them. */
+/** Yields only the state machine's own pieces of a snapshot, which follow the session table and the checksum. */
 export function* machinePieces(blocks: Iterable<Uint8Array>): Generator<Uint8Array, void> {
   const pieces = new PieceReader(blocks);
   new Sessions().restore(pieces);
@@ -65,9 +68,9 @@ export class Runner {
   /** The leader's major version of Node.js, as last recorded in the log; 0 if none. It is stored in snapshots. */
   nodeMajor = 0;
   /**
-   * No entry after this index is a command, or the entry that ends a restore of the cluster. A reader of commands can
-   * therefore skip the entries between this index and the end of a snapshot. Snapshots store this index only once
-   * `nodeMajor` is set.
+   * An upper bound on the index of the last applied command. The entry that ends a restore of the cluster counts as a
+   * command here. A reader that wants only commands after this index can start from a snapshot without missing any.
+   * Snapshots store this index only once `nodeMajor` is set.
    */
   lastCommandIndex = 0;
 
@@ -120,9 +123,9 @@ export class Runner {
   }
 
   /**
-   * Records the version of Node.js from a log entry. The first such entry also resets the checksum, for this reason:
-   * older releases of scriptorium, which logged no version, computed the checksum differently. A worker that restored a
-   * snapshot of such a release would otherwise disagree with a worker that replayed the log.
+   * Records the version of Node.js from a log entry. The first such entry also resets the checksum. Older releases of
+   * scriptorium logged no version, and computed the checksum differently. Without the reset, a worker that restored a
+   * snapshot of such a release would disagree with a worker that replayed the log.
    */
   #recordNodeVersion(nodeMajor: number): void {
     if (this.nodeMajor === 0) {
@@ -160,8 +163,8 @@ export class Runner {
   }
 
   /**
-   * Yields a snapshot in blocks of BLOCK_BYTES, of which the last is shorter. It holds the sessions, the checksum and
-   * the machine's state. Do not call `apply` until the generator has ended. Errors of the state machine are rethrown.
+   * Yields a snapshot of the sessions, the checksum and the machine's state, in blocks (see snapshot-format.ts). Do not
+   * call `apply` until the generator has ended. Errors of the state machine are rethrown.
    */
   snapshot(): Generator<Uint8Array<ArrayBuffer>, void> {
     return encodeBlocks(this.#pieces());
@@ -270,8 +273,8 @@ export class Runner {
   }
 
   /**
-   * Decides whether to apply a call. A header with session 0 is no call, but a request to open a session. The index of
-   * its entry becomes the session's id, and the client receives that id as `firstIndex`.
+   * Decides whether to apply a call. A header with session 0 does not begin a call, but asks to open a session. The
+   * new session's id is `index`, the index of that entry. The verdict returns the id to the client as `firstIndex`.
    */
   #begin(header: SessionHeader, index: number): Verdict {
     if (header.session > 0) return this.#sessions.begin(header);

@@ -70,7 +70,8 @@ export class RunningCode {
       // Only the first naming command counts. A new leader may write a second one.
       if (this.isNamed) return false;
       this.#checkName(to);
-      // With ANY_HASH, the command gives only a name. With a real hash, it also selects the code, like any upgrade.
+      // If `to.hash` is ANY_HASH, a placeholder, the command gives only a name, and there is nothing to carry out. With
+      // a real hash, the command also selects the code, like any upgrade.
       this.#isNamed = to.hash === ANY_HASH;
       return !this.#isNamed;
     }

@@ -1,8 +1,9 @@
 /**
- * The session table, which makes commands take effect exactly once. A client opens a session and numbers its calls. The
- * table remembers the answers to calls that have taken effect. If the client sends a call again, the call is not
- * applied a second time, and gets its first answer (C01). All workers have the same table, because only log entries
- * change it.
+ * The session table, which makes commands take effect exactly once. A client opens a session and numbers its calls. A
+ * call consists of one or more commands, each in its own log entry. The table remembers the *answer* to each call that
+ * has taken effect: where the call is in the log, and the *results* of its commands. If the client sends a call again,
+ * the call is not applied a second time, and gets its first answer (C01). All workers have the same table, because only
+ * log entries change it.
  */
 
 import type { SessionHeader } from '../../wire/batch/session-header.ts';
@@ -56,7 +57,7 @@ interface Session {
   readonly key: number;
   /** The lowest call number that the client still waits for. Answers to earlier calls are no longer needed. */
   firstOpen: number;
-  /** The answer to call `base + i` is at position i. A Map would take more time than applying a small command does. */
+  /** The answer to call `base + i` is at position i. Using a Map would cost more time than applying a small command. */
   answers: (KeptAnswer | undefined)[];
   base: number;
 }

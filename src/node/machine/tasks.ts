@@ -23,15 +23,15 @@ export interface MachineBatch {
   /** The indexes of poison entries that an operator has told the cluster to skip. Their result is an error. */
   readonly skipped?: readonly number[] | undefined;
   /**
-   * If this batch opens a data blob for out-of-line values, the id of that data blob. It is 0 for a no-op, which closes
-   * the open data blob, if any.
+   * Tells the state machine which data blob collects out-of-line values from now on. A batch that begins such a data
+   * blob has the blob's id here. A no-op has 0, because it closes the open data blob, if any.
    */
   readonly opens?: number | undefined;
-  /** Set if this batch marks where a restore or a recovery started this cluster from an old cluster's history. */
+  /** Set if this batch marks the point at which a restore or a recovery made this cluster out of an older one. */
   readonly restored?: RestoreMark | undefined;
   /**
-   * The leader's major version of Node.js, which a mark or a naming command records. The thread computes a state hash
-   * after every batch that has this field.
+   * The leader's major version of Node.js. Only two kinds of entry record it: a mark (at which workers compare state
+   * hashes) and a naming command. The thread computes a state hash after every batch that has this field.
    */
   readonly nodeMajor?: number | undefined;
   /** Set if this batch holds the state hash of an engine, such as Redis. */
@@ -175,8 +175,8 @@ export type FlatResults = [
 
 /**
  * The thread's reply: the outcome of a task, or an `error` that the thread has thrown. After an error, the thread takes
- * no more tasks. `FlatResults` have no task number, because they always answer the oldest unanswered `ApplyTask`.
- * `moved` is a buffer in the outcome that is transferred instead of copied.
+ * no more tasks. `FlatResults` have no task number, because they always answer the oldest unanswered `ApplyTask`. If
+ * the outcome contains a buffer that is to be transferred rather than copied, `moved` is that buffer.
  */
 export type Reply =
   | FlatResults

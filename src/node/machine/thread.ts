@@ -2,6 +2,9 @@
  * The main loop of the state machine's thread. It receives tasks from `MachineHost` (host.ts), executes them in order,
  * and replies to each. An error of a command or query is an ordinary result. Any other error that escapes from a task
  * is sent to the host, which then ends the thread, because the state can no longer be trusted.
+ *
+ * Each task has a number, `run`, which its reply repeats. While the state machine's code runs, `crashLocation` holds
+ * that number in shared memory, so that the host can tell which task hangs or has crashed the thread.
  */
 
 import { constants, getPriority, setPriority } from 'node:os';
@@ -210,8 +213,8 @@ function* metered(blocks: Iterable<Uint8Array>): Generator<Uint8Array, void> {
 }
 
 /**
- * Lowers the CPU priority, which on Linux affects only this thread. The new priority is relative to the current one. A
- * fixed priority might be higher than the one that the process already has, and raising a priority is not permitted.
+ * Lowers the CPU priority, which on Linux affects only this thread. It lowers the priority by a step instead of setting
+ * a fixed value. If the process already ran below that value, setting it would raise the priority, which is forbidden.
  */
 function lowerPriority(): void {
   const { PRIORITY_BELOW_NORMAL, PRIORITY_LOW } = constants.priority;

@@ -7,8 +7,8 @@ import { MAX_ERROR_CHARACTERS, textOf } from './result-writer.ts';
 
 /**
  * Finding the source location of an error is slow, so time is divided into spans of this length, and only one error of
- * each kind is recorded per span. The time is taken from the timestamps of the log's batches. Errors are of one kind if
- * they have the same `name` and `code`, and come both from commands or both from queries.
+ * each kind is recorded per span. The time is taken from the timestamps of the log's batches. The kind of an error
+ * consists of its `name`, its `code`, and whether a command or a query threw it.
  */
 const SPAN_MILLIS = 60_000;
 /**

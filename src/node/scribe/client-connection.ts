@@ -23,7 +23,7 @@ import type { BlobService } from './blobs/service.ts';
  */
 const MAX_ANSWERS_BYTES = MAX_BLOCK_REQUESTS * SNAPSHOT_BLOCK_BYTES;
 
-/** The requests that a scribe's host answers, because they concern the disk and the process. */
+/** The requests that concern the disk and the process. The part of a scribe that owns these answers them (host.ts). */
 export interface DiskRequests {
   usage(): Usage;
   measureDisk(): Promise<DiskTimes>;

@@ -40,7 +40,7 @@ const REFUSED_REPAIR: ReadonlySet<string> = new Set(['BAD_OPTION', 'BAD_BATCH', 
 
 /**
  * The driver renews a grant this many times per election timeout of the leader. A grant that is not renewed expires
- * after that timeout. Otherwise the fast path would keep answering for a scribe whose event loop hangs.
+ * after that timeout. Without this expiry, the fast path would keep answering for a scribe whose event loop hangs.
  */
 const RENEWALS_IN_TIMEOUT = 3;
 
@@ -50,7 +50,7 @@ interface FastPathOptions {
   linkTo(leader: PeerKey): NativeLink | null;
   /** Called with the duration of each group commit of the fast path. Must not call the driver. */
   synced(micros: number): void;
-  /** Called a few times a second during a grant, because the fast path may have appended to the log. */
+  /** Called at each periodic renewal of a grant, to signal that the fast path may have appended to the log. */
   moved(): void;
 }
 
@@ -190,8 +190,8 @@ export class ScribeDriver {
   }
 
   /**
-   * Tells the core which entries in the given range cannot be read, so that it fetches good copies (R29). Without a
-   * range, reports all damage. Only entries that the store still lists as damaged are reported.
+   * Tells the core which entries cannot be read, so that it fetches good copies (R29). Reports each range that the
+   * store still lists as damaged, if it overlaps the given range. Without an argument, reports all damaged ranges.
    */
   damaged({ from, to }: IndexRange = { from: 0, to: Number.POSITIVE_INFINITY }): void {
     for (const still of this.#store.damage()) {
@@ -221,7 +221,7 @@ export class ScribeDriver {
     return unfinished.splice(0, done).at(-1)?.write ?? 0;
   }
 
-  /** Reports the finished repairs to the core: those whose good copy is in the records up to `writeSequence`. */
+  /** Tells the core of each repair whose good copy is now durable, that is, written at or before `writeSequence`. */
   #repairsDurable(writeSequence: number): void {
     for (
       let next = this.#repairs[0];

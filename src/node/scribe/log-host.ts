@@ -75,7 +75,7 @@ export interface HostedLog extends JournalListener {
   acceptAt(place: { readonly host: string; readonly port: number }): Promise<Listener>;
   /** Called once, when the port is open and `reachedAt` is final. */
   listening(): void;
-  /** Called every few seconds while the port is open, so that the log can record its progress. */
+  /** Called every few seconds while the port is open, so that the log can sample the leader's commit index. */
   sample(): void;
   /** Called after each measurement of free disk space, so at least every few seconds while the port is open. */
   spaceMeasured(): void;

@@ -70,7 +70,7 @@ export type SharedJournal = Pick<
 
 /**
  * `LogSizes`, below, samples the size of the growing log, and calls each sample a mark. It sets the next mark when the
- * log has grown by 1/MARKS of its size, or by MIN_STEP_BYTES if that is more.
+ * log has grown by a step. The step is the log's size divided by MARKS, but at least MIN_STEP_BYTES.
  */
 const MIN_STEP_BYTES = 4096;
 const MARKS = 1024;

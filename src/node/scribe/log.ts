@@ -9,8 +9,9 @@
  *   missing from other scribes.
  * - Retention (retention/) drops the start of the log once a snapshot covers it.
  *
- * The components call each other. So `open` first does all the reading from the disk, and the constructor then creates
- * all four synchronously. That way no message, timer or event of the journal can reach a log that is half built.
+ * The components call each other, so none may run before all four exist. `open` therefore first does all the reading
+ * from the disk, and the constructor then creates the four synchronously. That way no message, timer or event of the
+ * journal can reach a log that is half built.
  */
 
 import { systemClock } from '../../base/clock.ts';
@@ -77,10 +78,13 @@ export class ScribeLog implements HostedLog {
    * moved to a new address (worker-search.ts).
    */
   readonly #dialled: Record<'scribes' | 'workers', Iterable<string>> = { scribes: [], workers: [] };
-  /** The newest snapshot that is already in the event history or existed at startup; undefined if there is none. */
+  /**
+   * The newest verified snapshot at startup, or at the last call of `#snapshotsChanged`; undefined if there was none.
+   * It keeps a snapshot from being added twice to the event history (`metrics.history`).
+   */
   #notedSnapshot: ObjectId | undefined;
 
-  /** Components that may reject the recovered state are created first, so that a throw leaves no timer running. */
+  /** Components that can throw on the recovered state are created first, so that a throw leaves no timer running. */
   private constructor(host: LogHost, options: LogOptions, { store, objects, start }: Recovered) {
     this.#host = host;
     this.#access = { clusterId: host.identity.clusterId, security: host.security };
@@ -239,9 +243,10 @@ export class ScribeLog implements HostedLog {
   }
 
   /**
-   * Sends a message of the core, with one exception. A joining scribe, which is not a voter yet, drops its replies to
-   * appends until it has fetched the code and the data blobs that the log refers to. Otherwise the leader would promote
-   * it to a voter too early. The scribes that it replaces could then be removed, and their copies of the blobs lost.
+   * Sends a message of the core, with one exception. A joining scribe, which is not a voter yet, does not reply to
+   * appends until it has fetched the code and the data blobs that the log refers to. If it replied, the leader would
+   * take it to be up to date, and make it a voter. The scribes that it replaces could then be removed, and their copies
+   * of the blobs would be lost.
    */
   #send(to: PeerKey, message: Message): boolean {
     const isHeldBack = message.kind === 'appendReply' && !this.#blobs.repair.hasCaughtUp && this.#isJoining();

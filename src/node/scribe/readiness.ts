@@ -1,12 +1,13 @@
 /**
  * Decides whether a scribe is ready: it is a healthy member, follows a leader, and has caught up with the committed
- * log. A rolling restart waits for this before it stops the next scribe. The check uses only the leader's own messages.
+ * log. A rolling restart waits for this before it stops the next scribe. The scribe learns the commit index from the
+ * messages that the leader sends anyway, so the check needs no request.
  */
 import type { ScribeCore } from '../../core/scribe/core.ts';
 import type { Index } from '../../core/types.ts';
 import type { ScribeStatus } from '../../net/status/status.ts';
 
-/** After this many election timeouts without a message, the scribe assumes that the leader is gone or ignores it. */
+/** After this many election timeouts of silence, the leader is assumed to be gone, or to ignore this scribe. */
 const SILENCES = 4;
 
 type Following = ScribeCore['following'];
@@ -23,7 +24,7 @@ export class ScribeReadiness {
     this.#commitSamples = following === null ? [] : [...this.#commitSamples.slice(-1), following.commit];
   }
 
-  /** Discards the samples. Call this when the link to the leader breaks, because they go stale while it is down. */
+  /** Discards the samples. Call this when the link to the leader breaks, because they go stale without that link. */
   forget(): void {
     this.#commitSamples = [];
   }

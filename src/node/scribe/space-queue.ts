@@ -29,6 +29,7 @@ export interface FreeSpace {
    * room for a term or a vote.
    */
   admits(batches: number, bytes: number): boolean;
+  /** `noSpace` is true while a shortage, such as a full disk, keeps the journal from writing. */
   stats(): { readonly noSpace: boolean };
 }
 

@@ -12,7 +12,10 @@ import type { Access } from '../../net/security.ts';
 import { type KnownWorkers, MAX_KNOWN_WORKERS } from './known-workers.ts';
 
 const POLL_MILLIS = 1000;
-/** The polls without a leader after which the scribe searches although a worker is connected. Otherwise it is 1. */
+/**
+ * A scribe that has moved starts to search after this many polls without a leader. If no worker at all is connected to
+ * it, it starts after the first such poll.
+ */
 const POLLS_BEFORE_SEARCH = 5;
 
 export interface Searching {

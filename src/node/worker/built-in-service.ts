@@ -67,8 +67,9 @@ export interface BuiltInContext extends WorkerContext {
   setLoggedTimer(millis: number, callback: () => void): () => void;
   /**
    * Like `readApplied`, but for a query that two workers with equal states may answer differently, for example because
-   * they restored the state at different times. A snapshot is verified by comparing answers, so such a query is never
-   * used for that. The service must not let clients send this query.
+   * they restored the state at different times. To verify a snapshot, the worker runs some recent queries again and
+   * compares the answers. A query that came through this method is left out of that check. The service must not let
+   * clients send such a query.
    */
   readHint(query: Uint8Array): Promise<Uint8Array>;
 
@@ -113,11 +114,11 @@ export interface BuiltInContext extends WorkerContext {
    * Calls the hook `BuiltInService.liveDataBlobs` of the service that stores data blobs. Resolves with null if there is
    * no such service. Rejects with NO_LEADER while a service that may store data blobs is down.
    *
-   * Which services run depends on the state machine's code. So this method first waits until the worker runs the code
-   * that is in force at `index`, by waiting until the entry `codeSince` is applied.
+   * Which services run depends on the state machine's code. So the worker must first run the code that is in force at
+   * `index`. To ensure that, this method waits until the entry `codeSince` is applied.
    *
-   * @param index The entry from which on the state's needs count, as in the hook.
-   * @param codeSince An entry at which that code is already in force: no code upgrade may lie between it and `index`.
+   * @param index Passed to the hook, which returns the data blobs that the state needs at this entry or later.
+   * @param codeSince An entry at which the same code is in force as at `index`, with no code upgrade between the two.
    *   Default: `index`.
    */
   liveDataBlobs(index: Index, codeSince?: Index): Promise<LiveDataBlobs | null>;
@@ -177,11 +178,12 @@ export interface StoredHistory {
    */
   bundle(hash: string, signal: AbortSignal): Promise<{ readonly meta: Uint8Array; readonly bytes: Uint8Array } | null>;
   /**
-   * Returns the ids of the data blobs that the scribes hold. The result includes every data blob that was stored before
-   * this call and that the caller needs. Rejects with RANGE_GONE if too few scribes still have all of those.
+   * Returns the ids of the data blobs that the scribes hold. Of the data blobs that were stored before this call, the
+   * result includes all that the caller needs. Rejects with RANGE_GONE if that is not certain, because too many scribes
+   * may have deleted some of them.
    *
    * @param keepsNeededBlobs Called with the catalog of each scribe, which tells what that scribe may have deleted. Must
-   *   return true if the catalog lets the scribe delete no data blob that the caller needs.
+   *   return true if, under that catalog, the scribe keeps every data blob that the caller needs.
    */
   dataBlobIds(keepsNeededBlobs: (catalog: DataBlobCatalog) => boolean): Promise<readonly number[]>;
   /**
@@ -190,7 +192,8 @@ export interface StoredHistory {
    *
    * A scribe that missed the end of a data blob does not know that its copy is too short. If the other scribes have
    * deleted the data blob as dead or cold, a read could return that short copy. With `verifiesEnd`, the read rejects
-   * unless the scribes that still have a copy overlap every quorum. One of those copies is then complete.
+   * unless so many scribes still have a copy that every quorum includes one of them. A quorum stored the complete data
+   * blob, so one of those copies is then complete.
    */
   dataBlobReader(): Promise<(id: number, verifiesEnd?: boolean) => Promise<readonly Uint8Array[]>>;
   /** Lists the data blobs of each scribe of the cluster. Scribes that do not answer in time are left out. */

@@ -23,9 +23,9 @@ import type { Members } from './members.ts';
 /**
  * Checks and makes the change. Rejects with CHANGE_REFUSED or NOT_LEADER.
  *
- * Before a scribe is removed, this waits until the scribe's data blobs have enough other copies. A replacement need not
- * wait, because the new scribe gets no vote until it has fetched all data blobs, apart from the cold ones. Those are in
- * the archive.
+ * Before a scribe is removed, this waits until the scribe's data blobs have enough other copies. It does not wait if
+ * the scribe is replaced by a new one, because the new scribe gets no vote until it has fetched all data blobs. Only
+ * the cold data blobs are exempt, since the archive has them.
  */
 export async function changeMembers(
   driver: WorkerDriver,
@@ -43,8 +43,8 @@ export async function changeMembers(
       const { outgoing: _, ...goal } = plan.configuration;
       if (change.kind === 'remove')
         await awaitReplicated(access, leaving.address, storageOf(goal), configuration.coldThrough);
-      // `target` is set while a new scribe is joining. The only removal that is possible then is of that new scribe,
-      // and it cannot have the only copy of a data blob.
+        // Skip this check while a new scribe is joining (`target` is set). Only that new scribe can be removed then,
+        // and it cannot have the only copy of a data blob.
       if (cold?.through && configuration.target === undefined)
         await verifyLastCopies(access, leaving, configuration.scribes, cold);
     }
@@ -56,12 +56,13 @@ export async function changeMembers(
     const current = () => driver.core.configuration.configuration;
     const leaves = (): boolean => !keepsStore(current(), change.archive);
     const { quorum } = storageOf(current());
-    // The cluster must not leave an archive that has the only copy of a data blob. That can be so even without a cold
-    // mark: just before the mark was withdrawn, a delayed permission to delete cold data blobs may have reached the
-    // scribes. So ask the scribes what they have.
+    // The cluster must not leave an archive that has the only copy of a data blob. While the cold mark (`coldThrough`)
+    // is set, the change is always refused. But the scribes may lack data blobs even after the mark was withdrawn: a
+    // delayed permission to delete cold data blobs may have reached them just before. So ask them what they have.
     const absent =
       leaves() && current().archive?.tiering ? await dataBlobsOnNoScribe(access, members.voterAddresses, quorum) : [];
-    // More data blobs may have become cold during that request. Await nothing between this check and the change.
+    // Read the cold mark only now, because data blobs may have become cold while the scribes were asked. For the same
+    // reason, there must be no `await` between this check and `members.change`.
     if (leaves() && (absent.length > 0 || current().coldThrough !== undefined)) throw stillNeeded(current().archive);
   }
   await members.change(change);

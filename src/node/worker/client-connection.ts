@@ -69,8 +69,9 @@ export interface ClientBackend {
   /** Resolves when the order to skip a log entry is committed. */
   skip(index: Index): Promise<void>;
   /**
-   * Carries out one step of a deploy. The step that orders the upgrade resolves when this worker runs the new code.
-   * `condition` is a query that the new code must first answer without an error, on a copy of the newest state.
+   * Carries out one step of a deploy. If the step appends the upgrade to the log, this resolves when this worker runs
+   * the new code.
+   * @param condition A query that the new code must first answer without an error, on a copy of the newest state.
    */
   upgradeCode(to: OfferedCode, step: CodeUpgradeStep, condition?: Uint8Array): Promise<void>;
   /** Tests new code on a copy of the state. Runs `query` on that copy before and after the upgrade. */
@@ -132,7 +133,8 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
     });
   };
 
-  // Drop results that do not fit into a frame: an oversized frame closes the link, and all calls on it fail.
+  // Replaces each result that does not fit with a "too large" failure. An oversized frame would close the link, and all
+  // calls on the link would fail.
   const fitted = (results: Uint8Array, count: number): Uint8Array =>
     fitResults(results, count, isCrowded() ? SMALL_RESULTS_BYTES : MAX_RESULTS_BYTES);
 

@@ -1,7 +1,7 @@
 /**
  * The driver connects a worker's core, which holds the Raft logic and does no I/O, to the rest of the worker. It feeds
  * the core one event at a time (a step), and performs the effects that the core returns: it sends messages, passes
- * committed batches to the applier, and lets waiting reads proceed. The applier feeds the state machine.
+ * committed batches to the applier, and lets waiting reads proceed. The applier hands them to the state machine.
  *
  * A command takes this path: `propose` queues it in `Proposals`, `#flush` appends it as part of a batch, `#committed`
  * passes the batch to the `Applier`, and `#applied` returns the result. A query waits in `WaitingReads` for its read
@@ -54,7 +54,10 @@ interface WorkerDriverOptions {
   readonly memory?: BatchMemory | undefined;
   /** The host of the state machine, which applies the committed batches. */
   readonly host: ApplyTarget;
-  /** The poison entries that the applier must skip or stop before. Survives restarts of the state machine. */
+  /**
+   * The entries that crash the state machine. The applier must skip each of them, or stop before it. Survives restarts
+   * of the state machine.
+   */
   readonly poison: PoisonEntries;
   readonly metrics: WorkerMetrics;
   readonly clock: Clock;
@@ -119,8 +122,9 @@ export class WorkerDriver {
     const { timestampMillis, role } = this.#core;
     if (timestampMillis > before && role !== 'leader') this.#options.loggedClock.observeTimestamp(timestampMillis);
     this.#perform(effects, now);
-    // `clusterView` treats the cluster as having no leader once the leader's last message (`heard`) is too old. A new
-    // message reverses that, so notify listeners. A scribe's report that a leader exists does not count as a message.
+    // `heard` describes the last message from a leader itself; a scribe's report that a leader exists does not count.
+    // While that message is too old, `clusterView` shows no leader. So a new message after such a silence changes the
+    // view, and its listeners must be notified.
     if (this.#core.heard !== heard && !isRecent(heard, now)) announceChange();
     for (const observer of this.#observers) observer.stepped?.(effects, event);
     if (effects.outdatedBy !== null) this.#outdated(effects.outdatedBy);
@@ -133,7 +137,10 @@ export class WorkerDriver {
   #committedIndex: Index;
   /** Resolves the pending `transferLeadership` call; null if no transfer is under way. */
   #transferring: ((isTransferred: boolean) => void) | null = null;
-  /** True from the first proposal in a turn of the event loop until `#endTurn`. Meanwhile, a partial batch waits. */
+  /**
+   * True from the first proposal in a turn of the event loop until `#endTurn`. During that time, a batch that is not
+   * full waits for more proposals.
+   */
   #proposing = false;
   #cancelWait: (() => void) | null = null;
   #stopped = false;
@@ -186,8 +193,8 @@ export class WorkerDriver {
     return !this.#stopped && this.applier.unavailableReason === null;
   }
   /**
-   * True if the core is certain to accept a batch at `nextPlace`. False while other events are queued. Those events
-   * reach the core first, and may append a batch at the same index or end this worker's leadership.
+   * True if the core is certain to accept a batch at the term and index that `nextPlace` returns. False while events
+   * are queued: they reach the core first, and may append a batch at the same index or end this worker's leadership.
    */
   get canPropose(): boolean {
     return !this.#stopped && this.#core.canPropose && this.#events.isEmpty;
@@ -232,8 +239,9 @@ export class WorkerDriver {
   }
 
   /**
-   * Queues a proposal, which gets exactly one result. While no leader is known, the proposal may wait here in case this
-   * worker is elected. It is refused at once if its `timeoutMillis` is shorter than the minimum election timeout.
+   * Queues a proposal, which gets exactly one result. While no leader is known, the proposal may wait here for up to
+   * one election timeout, in case this worker is elected. If its `timeoutMillis` is too short for that wait, it is
+   * refused at once.
    */
   propose(proposal: Proposal): void {
     const leads = this.#core.role === 'leader' && this.#core.missingEntry === null;
@@ -283,7 +291,10 @@ export class WorkerDriver {
     });
   }
 
-  /** Closes the open data blob of out-of-line values, if that is due and possible. Otherwise checks again later. */
+  /**
+   * The leader collects out-of-line values in one open data blob. This method closes that blob if its time is up and a
+   * batch can be appended. Otherwise it checks again later.
+   */
   #closeDataBlobIfDue(): void {
     const now = this.#clock.now();
     if (now >= this.#proposals.dataBlobClosesAt && this.#mayAppend)
@@ -372,7 +383,7 @@ export class WorkerDriver {
    */
   #awaitQuorum(): void {
     const { role, configuration, commit } = this.#core;
-    // A joint configuration may need more replies than this, but never fewer.
+    // This counts one set of voters. A joint configuration has two, and may need more replies, but never fewer.
     this.#options.links.awaitQuorum(role === 'leader' ? commitQuorumOf(configuration.configuration) : 0, commit);
   }
 
@@ -444,7 +455,7 @@ export class WorkerDriver {
     else this.#proposals.resign(() => this.notLeader());
     if (this.#core.missingEntry !== null) this.#proposals.halt(() => this.notLeader(), stillUnknown);
     else if (role !== 'leader' && !this.#core.awaitsLeader) this.#proposals.refuseForming(() => this.notLeader());
-    // This worker no longer leads, so its queued proposals wait for the next leader.
+    // This worker does not lead, but may still be elected. Limit how long the queued proposals wait for that.
     else if (role !== 'leader' && this.#proposals.waiting !== 'none') this.#waitForLeader();
     this.#options.changed?.();
     announceChange();

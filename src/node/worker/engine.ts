@@ -36,9 +36,10 @@ export interface EngineContext {
    */
   died(cause: unknown): void;
   /**
-   * Blames the server's death on the entry `index`, or on the snapshot if `index` is null. The worker acts on this when
-   * three servers in a row have died without applying any new entry. If an entry is blamed, the worker then stops
-   * before that entry until an operator skips it. If the snapshot is blamed, the worker fails.
+   * Blames the server's death on the entry `index`, or on the snapshot if `index` is null. The worker acts on the blame
+   * once three servers in a row have died without applying any new entry:
+   * - If an entry is blamed, the worker applies the log only up to the entry before it, until an operator skips it.
+   * - If the snapshot is blamed, the worker fails.
    */
   blame(index: Index | null): void;
   /**
@@ -78,9 +79,9 @@ export interface EngineServer {
   /** Called when the result of `EngineLog.leadingTerm` or `EngineLog.otherLeader` may have changed. */
   changed(): void;
   /**
-   * Copies the state for a snapshot. The copy must contain all applied entries and nothing uncommitted. Check that the
-   * copy can be loaded: the worker cannot verify it, and the scribes will drop the log entries that it covers. Reject
-   * with SNAPSHOT_REFUSED if the server cannot be copied now.
+   * Copies the state for a snapshot. The copy must contain all applied entries and nothing uncommitted. This method
+   * must itself check that the copy can be loaded, because the worker cannot, and the scribes will drop the log entries
+   * that the copy covers. Reject with SNAPSHOT_REFUSED if the server cannot be copied now.
    */
   copy(): Promise<StateCopy>;
   /**
@@ -94,7 +95,7 @@ export interface EngineServer {
   logStateHashes?(): Promise<void>;
   /**
    * Compares the state with hashes that another server has passed to `EngineLog.appendStateHash`. Called when `apply`
-   * has finished all entries up to that state hash, and before any later entry.
+   * has finished all batches up to the one with those hashes, and before it gets any later batch.
    *
    * Resolve with null if the hashes match, or if the server cannot tell. Otherwise resolve with a description of what
    * differs, such as `'a key in database 0'`. The status shows that text, so it must not quote users' data. After a
@@ -117,8 +118,8 @@ export interface EngineBatch {
   /** True if the batch must not be applied: it kills servers, and an operator has ordered all workers to skip it. */
   readonly isSkipped: boolean;
   /**
-   * True if this batch comes from `EngineLog.appendStateHash`. Such a batch has no `entries`. It shows the leader's
-   * server that the hashes that it appended are committed.
+   * True if this batch comes from `EngineLog.appendStateHash`. Such a batch has no `entries`. From it, the leader's
+   * server learns that its hashes are committed.
    */
   readonly isStateHash: boolean;
   /** The log position after this batch, for use as `StateCopy.base`. `base.id.index` is the batch's last entry. */
@@ -151,9 +152,10 @@ export interface EngineLog {
   hearsLeader(): boolean;
   /**
    * Appends an entry immediately, in `term`. Returns false, and appends nothing, if this worker does not lead in that
-   * term or has no room for the entry now. Entries of one term are committed in order and without a gap, and then reach
-   * `apply`. Inside a call of `apply`, there may be room for only one entry. Throws BAD_OPTION for an invalid argument,
-   * and TOO_LARGE for an entry of more than 1 MiB.
+   * term or cannot take the entry now. Inside a call of `apply`, the worker may be able to take only one entry.
+   *
+   * Entries of one term are committed in order and without a gap, and then reach `apply`. Throws BAD_OPTION for an
+   * invalid argument, and TOO_LARGE for an entry of more than 1 MiB.
    */
   append(term: Term, entry: Uint8Array): boolean;
   /**

@@ -208,8 +208,8 @@ class EngineHost implements StateHost {
   requestReport(): void {}
 
   /**
-   * An engine accepts only the naming command, which records that the log belongs to this engine. Rejects if `command`
-   * would have to replace the code of a state machine.
+   * Handles a code upgrade from the log. An engine's code cannot be replaced, so this rejects any upgrade that would
+   * take effect. The exception is the naming command, which only records that the log belongs to this engine.
    */
   async upgradeCode(command: CodeUpgrade, index: Index): Promise<void> {
     if (this.#running.obeys(command, index)) throw this.#foreign(index);
@@ -240,7 +240,7 @@ class EngineHost implements StateHost {
     try {
       await this.#server.restore(blocks);
     } catch (error) {
-      // A ScriptoriumError comes from reading `blocks`, so it is not blamed on the snapshot.
+      // A ScriptoriumError comes from reading `blocks`, and does not mean that the server died. So count no crash.
       if (!this.#crash.aborted && !isScriptoriumError(error)) this.#blame(null);
       throw error;
     }

@@ -55,7 +55,10 @@ export class WorkerIncarnation {
   #driver: WorkerDriver | null = null;
   #members: Members | null = null;
   #contacts: readonly string[];
-  /** The scribes' addresses from the latest probe reply. Until the driver exists, bundles are also sought there. */
+  /**
+   * The addresses of the scribes that the latest probe reply lists as members. Until the driver exists, bundles are
+   * fetched from these scribes as well as from `#contacts`.
+   */
   #reportedMembers: readonly string[] = [];
   #measuredLinks: Promise<object> | null = null;
   #ended = false;
@@ -234,7 +237,8 @@ export class WorkerIncarnation {
    * Handles a scribe's probe reply before the driver exists. Tries to load the initial state, then starts the driver.
    */
   async #probeAnswered(from: PeerKey, reply: ProbeReply): Promise<void> {
-    // After repeated crashes, the worker pauses before it tries again. `StateRecovery` will repeat the probe.
+    // After repeated crashes, the worker pauses before it loads the state again. The reply can be ignored meanwhile,
+    // because `StateRecovery` will repeat the probe.
     if (this.#options.crashLoop.isBackingOff) return;
     this.#reportedMembers = membersOf(reply.configuration.configuration).map(({ address }) => address);
     try {
@@ -251,8 +255,8 @@ export class WorkerIncarnation {
   }
 
   /**
-   * Starts the driver and the background jobs. `configuration` comes from a single scribe and may be outdated. The core
-   * then learns the newer one from other servers (R28).
+   * Starts the driver and the background jobs. `configuration` comes from a single scribe. If it is outdated, the core
+   * learns the current configuration from other servers (R28).
    */
   #begin({ configuration, snapshot }: InitialState): void {
     if (this.#ended) return;

@@ -51,7 +51,9 @@ export class Members implements DriverObserver {
     this.wantLinks();
   }
 
-  /** All known addresses of the scribes. When the worker restarts its incarnation, they are added to `contacts`. */
+  /**
+   * All known addresses of the scribes. When this incarnation ends, node.ts adds them to the `contacts` of the next.
+   */
   get scribeAddresses(): readonly string[] {
     return [...this.#known.addressesOf(this.#driver.core.scribes)];
   }
@@ -96,13 +98,14 @@ export class Members implements DriverObserver {
     if (leader === null || role === 'candidate' || scribes.some(isSought))
       for (const address of this.#options.contacts()) addresses.add(address);
     this.#options.want(addresses);
+    // If a scribe was met at an address other than its configured one, check a little later whether it has moved.
     if (role === 'leader' && this.#known.strays(scribes).length > 0)
       this.#cancelLearning ??= this.#options.clock.setTimer(SETTLED_MILLIS, () => this.#learnAddresses());
   }
 
   stepped({ changes, changed }: WorkerEffects, event: WorkerEvent): void {
     for (const answer of changes) this.#answer(answer);
-    // When the link to a scribe breaks, also dial the other addresses at which the scribe may be.
+    // The links to scribes decide whether the `contacts` are dialled too, so reconsider when one opens or breaks.
     const isScribeLink = (event.kind === 'linkUp' || event.kind === 'linkDown') && event.from.startsWith('scribe:');
     if (changed || isScribeLink) this.wantLinks();
   }
@@ -151,13 +154,13 @@ export class Members implements DriverObserver {
 interface Routes {
   /** The address at which a connected peer can be dialled; null if there is no link to the peer. */
   whereIs(key: PeerKey): string | null;
-  /** The peer that answers if this node dials `address`; null if no peer answers. */
+  /** The peer that answers if this worker dials `address`; null if no peer answers. */
   leadsTo(address: string): PeerKey | null;
 }
 
 /**
  * Tracks the addresses of each scribe, which is identified by its storage uuid (R26). Once a scribe answers only at a
- * new address, the leader writes this address into the configuration, so that all nodes learn it.
+ * new address, the leader writes this address into the configuration, so that all servers learn it.
  */
 export class ScribeAddresses {
   readonly #routes: Routes;
@@ -205,8 +208,8 @@ export class ScribeAddresses {
 /**
  * Returns why a membership change could not complete now; null if it could. Once the change is in the log, every commit
  * needs a quorum of the new set of scribes. If too few of them are reachable, nothing commits any more, not even an
- * entry that would undo the change. The core does not refuse such a change, because it loses no data. So the check has
- * to be made here.
+ * entry that would undo the change. Such a change loses no data, so the core does not refuse it, and the check has to
+ * be made here.
  */
 function whyNotNow(
   configuration: Configuration,

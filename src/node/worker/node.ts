@@ -87,7 +87,8 @@ const RESTART_PAUSE_MILLIS = 50;
 /** For tests: replacements for things that a worker otherwise takes from its process. */
 export interface WorkerOverrides {
   /**
-   * The source of the log's timestamps, which all workers of the cluster should share. Timeouts use the system's clock.
+   * The source of the log's timestamps. Give all workers of a cluster the same clock. Timeouts still use the system's
+   * clock.
    * @defaultValue a majority of the scribes' clocks
    */
   readonly clock?: Clock;
@@ -140,7 +141,7 @@ export class WorkerNode implements LogService {
   readonly #log: Logger;
   /** The batch limits in force. All incarnations share this object, so a change takes effect immediately. */
   readonly #proposals: ProposalLimits;
-  /** The limits that the program has set. An operator's override, in `#settings`, takes precedence over them. */
+  /** The batch limits that the program has set. An operator can override them through `#settings`. */
   #batchLimits: BatchLimits;
   readonly #settings: SettingsLease;
   readonly #calls = new Calls();
@@ -156,7 +157,7 @@ export class WorkerNode implements LogService {
   #contacts: readonly string[];
   #fail: (cause: unknown) => void = () => {};
   #current: WorkerIncarnation | null = null;
-  /** The services that the state machine required before its last restart. */
+  /** The services that the state machine required in the last incarnation that has ended. */
   #lastRequired: readonly string[] = [];
   readonly #forwarding: ForwardingClients;
   readonly #readiness: Readiness;
@@ -177,7 +178,7 @@ export class WorkerNode implements LogService {
   /** Makes a running `stop` give up waiting for the services to finish their work, or for a transfer of leadership. */
   #interruptStop: () => void = () => {};
   #isKilled = false;
-  /** True once calls are refused. `stop` first lets the services finish their work, because they need to make calls. */
+  /** True once calls are refused. `stop` sets it only after the services have finished, because they make calls. */
   #isClosed = false;
   /** The next incarnation must start from a snapshot that covers this index. 0 if there is no such requirement. */
   #needs: Index = 0;
@@ -231,7 +232,7 @@ export class WorkerNode implements LogService {
     options: WorkerSettings,
     { clock = systemClock, bundle, execArgv }: WorkerOverrides = {},
   ): Promise<WorkerNode> {
-    workerTiming(options); // called only to throw for invalid options; the core checks them only once a scribe answers
+    workerTiming(options); // throws now for invalid options; the core would notice them only when a scribe answers
     checkServerRuntime();
     const given = options.machine;
     const tables = [options.services ?? {}, (isEngine(given) && given.services) || {}, builtIn];
@@ -439,9 +440,9 @@ export class WorkerNode implements LogService {
    * Stops the worker in an orderly way. First the services finish their work, and then calls are refused with CLOSED. A
    * leader then transfers its leadership. The port is free when this resolves.
    *
-   * Unless a worker on the same major version of Node.js takes over, the leader first takes a snapshot, which may take
-   * up to 25 s. The snapshot spares the next leader a replay of the log, which might give different results on another
-   * major version.
+   * A replay of the log might give different results on another major version of Node.js. So unless a worker on the
+   * same major version takes over, the leader first takes a snapshot, which spares the next leader that replay. The
+   * snapshot may take up to 25 s.
    * @example await worker.stop();
    */
   stop(): Promise<void> {

@@ -62,15 +62,15 @@ export interface BareWorkerOptions extends ServerOptions, BatchLimits {
    * for never. It takes a snapshot earlier if disk space runs low. The state machine must have `snapshot` and
    * `restore`.
    *
-   * A snapshot cannot free the space of out-of-line values that are still in use, so these count for less: each MiB of
-   * such a value, rounded up, counts as at most 64 KiB.
+   * A snapshot cannot free the space of out-of-line values that are still in use, so these add less to the log's size:
+   * such a value counts as at most 64 KiB for each MiB or part of a MiB.
    * @defaultValue 256 MiB
    */
   readonly snapshotLogBytes?: number | undefined;
   /**
    * Scribes keep the entries that a snapshot covers for a while, for readers that lag. They drop these entries once the
    * log has grown by this many bytes since the snapshot, or after `retainLogMillis`. While a reader is reading these
-   * entries, the limit is three times as high.
+   * entries, the log may grow by three times this many bytes.
    * @defaultValue 1/4 of `snapshotLogBytes`: 64 MiB
    */
   readonly retainLogBytes?: number | undefined;

@@ -19,7 +19,7 @@ export type RestartDecision = { readonly needs: Index } | { readonly whyNot: str
 
 /**
  * Decides whether the worker restarts. If the state machine keeps crashing at the same log entry (a poison entry), this
- * function also tells `poison` to stop the worker before that entry.
+ * function also notes in `poison` that the restarted worker must stop before that entry.
  * @param needs - The log index that the snapshot for the restart must cover, or 0 if there is no such requirement.
  */
 export function decideRestart(
@@ -38,8 +38,8 @@ export function decideRestart(
 }
 
 /**
- * A second crash within this time raises an alarm. A single crash does not, because it can be routine: when a leader
- * that runs an engine is deposed, that engine must always restart.
+ * A second crash within this time raises an alarm. A single crash does not, because it can be routine: an engine, such
+ * as a Redis server, must restart whenever its worker is deposed as leader.
  */
 const LOOP_MILLIS = 10 * 60_000;
 /**

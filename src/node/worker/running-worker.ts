@@ -31,7 +31,7 @@ export interface RunningWorker {
   readonly alarms: Alarms;
   /** Returns the addresses of the other workers; empty unless this worker leads. */
   learners(): readonly string[];
-  /** Logs a state hash, and transfers leadership to the worker `to`. Resolves with true on success. */
+  /** Writes a state hash to the log, and transfers leadership to the worker `to`. Resolves with true on success. */
   transferLeadership(to: Incarnation): Promise<boolean>;
   /** Changes the cluster's configuration, with the same checks as for a client's request. */
   changeMembers(change: MembershipChange): Promise<void>;
@@ -39,7 +39,10 @@ export interface RunningWorker {
   restart(cause: unknown, needs: Index): void;
 }
 
-/** What the host of an engine needs of `ReplayGuard`, which halts a worker whose state differs from the leader's. */
+/**
+ * The part of `ReplayGuard` that the host of an engine uses. The guard halts a worker whose state differs from the
+ * leader's.
+ */
 export interface EngineGuard {
   /**
    * Reports that the engine's state does not match the state hash that the leader has logged at the index `entry`.
@@ -80,7 +83,7 @@ export interface StateHost
   /**
    * Called once, before the first batch.
    * @param start - The snapshot from which the state was restored, if any.
-   * @param services - Passes the state machine's reports and changes of its code on to the worker's services.
+   * @param services - Informs the worker's services when the state machine makes a report, or its code changes.
    */
   begin(worker: RunningWorker, start: SnapshotBase | null, services: MachineHost['observer'], guard: EngineGuard): void;
   /** Called when the role or the leader may have changed. */

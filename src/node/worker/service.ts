@@ -33,7 +33,7 @@ export interface Service {
   /**
    * Lets the service apply backpressure on the leader. Return null if commands of this size may enter the log now.
    * Otherwise return the reason why not. Those commands and all later ones then wait until `worker.resumeWrites` is
-   * called. A command that reaches its deadline first fails with DEADLINE_BEFORE_SEND and that reason.
+   * called. If a command reaches its deadline while it waits, it fails with DEADLINE_BEFORE_SEND and that reason.
    *
    * Commands that were proposed with the option `evenIfFull` bypass this hook. A hard limit must be enforced in the
    * state machine, because the hook may admit many commands before the service sees their effect in `applied`.
@@ -116,8 +116,8 @@ export interface WorkerContext {
    */
   readApplied(query: Uint8Array, index?: Index): Promise<Uint8Array>;
   /**
-   * Schedules one call of `Service.wake`, for when `loggedMillis` has reached this time and this worker leads. Replaces
-   * any time that was set before; null cancels it.
+   * Schedules one call of `Service.wake`. The call comes when `worker.loggedMillis()` has reached the given time and
+   * this worker leads. A new time replaces the previous one, and null cancels the call.
    */
   wakeAt(loggedMillis: number | null): void;
   /** Makes the worker call `Service.admit` again for the commands that are waiting. */

@@ -234,8 +234,8 @@ export class Services {
     const { driver, host } = this.#worker;
     const { memory } = host;
     const refusal = isFull(memory) ? memoryFull(memory) : isSynthetic ? syntheticRefusal(this.#snapshots.status) : null;
-    // Only the leader returns the refusal. Other workers answer "not leader" immediately, even during an election, when
-    // a command would normally be queued. Queuing is pointless here: this worker would refuse the command if it won.
+    // If there is a refusal, a worker that does not lead replaces it with "not leader". It does so even during an
+    // election, when it would normally queue the command, because it would refuse the command anyway if it won.
     return refusal === null || driver.core.role === 'leader' ? refusal : driver.notLeader();
   }
 
@@ -433,8 +433,8 @@ function syntheticRefusal({ logBytes, failures, lastError }: SnapshotsStatus): S
 /**
  * Throws BAD_OPTION for an implausible catalog. A mistake would be costly, because the scribes permanently delete the
  * data blobs that a catalog leaves out.
- * @param open - The data blobs that this worker knows to receive out-of-line values after `catalog.index`. The catalog
- * must not declare any of them dead.
+ * @param open - The ids of the data blobs that, as far as this worker knows, still receive out-of-line values after
+ * the entry `catalog.index`. The catalog must not declare any of them dead.
  */
 function checkCatalog(catalog: DataBlobCatalog, open: readonly number[]): void {
   const refusal = (why: string) =>

@@ -164,9 +164,11 @@ export class HistoryOnScribes implements StoredHistory {
   }
 
   /**
-   * Lists the data blobs of so many voters that every quorum includes one of them. That number is returned as `enough`.
-   * Before the listing, a quorum confirms that it keeps all committed out-of-line values. One member of that quorum is
-   * then among the listed scribes, so the listing shows each data blob at its full size.
+   * Lists the data blobs on at least `enough` voters. `enough` is the smallest number of voters that overlaps with
+   * every quorum, for example 2 of 3 if the quorum is 2.
+   *
+   * Before the listing, a quorum confirms that it keeps all committed out-of-line values. At least one member of that
+   * quorum is among the voters that answer, so the listing shows each data blob at its full size.
    */
   async #listDataBlobs(): Promise<{ readonly answers: readonly DataBlobList[]; readonly enough: number }> {
     const holders = this.#voters;

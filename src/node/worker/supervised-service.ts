@@ -113,7 +113,7 @@ export class SupervisedService {
     return this.#instance?.hooks ?? null;
   }
 
-  /** The error for calls that need the service while it is down. Its code makes clients retry. */
+  /** The error for calls that need the service while it is down. Clients retry on its error code, NO_LEADER. */
   get unavailable(): ScriptoriumError {
     const why = this.#fault === null ? 'is starting or stopping' : `has failed (${this.#fault})`;
     return new ScriptoriumError('NO_LEADER', `the service ${this.name} of this worker ${why}; retry`);
@@ -187,9 +187,10 @@ export class SupervisedService {
   }
 
   /**
-   * Offers a query to the service. Returns null if the query is not for this service. While a service with a `read`
-   * hook is down, every query is rejected. Only that hook can tell which queries are for the service, and the state
-   * machine could answer such a query wrongly.
+   * Offers a query to the service. Returns null if the query is not for this service.
+   *
+   * While a service with a `read` hook is down, every query is rejected, because only that hook can tell which queries
+   * are for the service. Otherwise the service's queries would reach the state machine, which might answer wrongly.
    */
   read(query: Uint8Array, caller: Caller): Promise<Uint8Array> | null {
     const { hooks } = this;
@@ -377,8 +378,9 @@ export class SupervisedService {
   }
 
   /**
-   * Calls the hook, and returns a validated copy of its result, made through JSON. The original might throw when it is
-   * serialized later, but the copy cannot. The result of `status` is also limited in size, so that it fits in a frame.
+   * Calls the hook, and returns a validated copy of its result. The copy is made through JSON, so unlike the original
+   * it cannot throw when it is serialized later. The result of `status` is also limited in size, so that it fits in a
+   * frame.
    */
   #dataOf<Data>(hook: 'status' | 'metrics', shape: Rule): Data | undefined {
     try {

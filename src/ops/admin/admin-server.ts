@@ -98,7 +98,8 @@ export async function startAdminServer(options: AdminOptions): Promise<AdminServ
     port.admit(socket);
     request.resume();
     const page = await answer(request, options, unauthenticated.has(socket));
-    // Make the connection evictable again. Otherwise a client that never reads the response would occupy it forever.
+    // Undo `admit`, so that the port may evict or time out this connection. Otherwise a client that never reads the
+    // response would keep one of the few connections forever.
     port.dismiss(socket);
     return responseOf(page, method);
   });

@@ -31,8 +31,9 @@ const SERVER = rule(
 export async function serveAdmin(server: WorkerNode, options: ServeAdminOptions): Promise<AdminServer> {
   checkArgument('server', server, SERVER);
   checkOptions(options);
-  // Load the admin server only now. Client programs import this file through the package's root, and may be bundled. A
-  // static import would load the dashboard's code there, which looks for its files at a path that a bundle lacks.
+  // Import the admin server only when it is needed. Client programs import this file through the package's root, and
+  // may be bundled. With a static import, they would load the dashboard's code too. That code looks for its files at a
+  // path that does not exist in a bundled program.
   const [{ startAdminServer }, { adminOfWorker }] = await Promise.all([
     import('./admin-server.ts'),
     import('./nodes.ts'),

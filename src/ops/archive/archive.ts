@@ -9,8 +9,8 @@
  * - A pointer is an empty object whose name helps to find a snapshot, or the start of the log.
  * - The writer lock names the one leader that may write.
  *
- * There is no index object: a listing of the names is enough to plan a restore. Everything that is listed must thus be
- * restorable. So a segment or a snapshot must be written only after the bundles and data blobs that it needs.
+ * There is no index object: a restore is planned from a listing of the names alone, and so relies on every segment and
+ * snapshot that is listed. Each of them must therefore be written only after the bundles and data blobs that it needs.
  *
  * The class `Archive` adds checksums or encryption to every object that it writes, and checks all content that it
  * returns. The rest of this folder:
@@ -181,8 +181,8 @@ export class Archive {
 
   /**
    * Checks that a starting point for restores has not been lost. The starting point is the snapshot at `index`, or for
-   * index 0 the segment with entry 1. Its pointer shows that it should exist. So this method rejects with RANGE_GONE if
-   * the pointer exists, but the starting point does not.
+   * index 0 the segment with entry 1. Each starting point has a pointer. If that pointer exists but the starting point
+   * does not, this method rejects with RANGE_GONE.
    */
   async checkStart(index: number, signal?: AbortSignal): Promise<void> {
     // Retention may be running concurrently. It deletes the pointer first and then the starting point, so check them in
@@ -244,7 +244,8 @@ export class Archive {
       if (bytes.length < length) throw tooShort();
       return bytes;
     } catch (error) {
-      // A wrong encryption key looks like a damaged block. `#checkHead` throws WRONG_KEY if the key is the cause.
+      // A wrong encryption key looks like a damaged block. The object's head tells the two apart: in the first case,
+      // `#checkHead` throws WRONG_KEY.
       await this.#checkHead(key, signal);
       throw error;
     }

@@ -30,9 +30,11 @@ import type { List, StoredObject } from './store/store.ts';
 const MAX_SEGMENTS = 10_000_000;
 /**
  * How many segment names to list beyond the end of a generation. After a change of leader, the segments of the old and
- * the new leader can overlap, and segments sort by their last index. For example, if a generation ends at entry 100,
- * the segment 90-150 that it needs is listed after the segments 110-119 and 120-129. So `generations` lists `usually`
- * further names. If entries of the generation are still missing then, it lists up to `atHole` further names.
+ * the new leader can overlap, and segments sort by their last index. For example, a generation that ends at entry 100
+ * may need the segment 90-150, which is listed after the segments 110-119 and 120-129.
+ *
+ * The method `generations` first lists the smaller number of names. It goes on to the larger number only if entries of
+ * the generation are still missing.
  */
 const NAMES_AHEAD = { usually: 16, atHole: 100_000 };
 

@@ -47,10 +47,10 @@ async function pruneBefore(archive: Archive, name: SnapshotName, nowMillis: numb
   const check = async (): Promise<void> => {
     for await (const _ of blocks());
     const listed = await lister.dataBlobsAmong(dataBlobs.live);
-    // The entries that are about to be deleted may hold the only other copy of a data blob's bytes. So check that a
-    // data blob can be read, if the entries that filled it are still in the archive. That is the case if its id is at
-    // least `logStart`, because the id is the index of the entry that opened the data blob.
-    // Also try to read each data blob that the listing lacks, to get an error that names it.
+    // The entries that are about to be deleted may be the only place, besides a data blob itself, that holds its bytes.
+    // So check that a data blob can be read, if the entries that filled it are still in the archive. Its id is the
+    // index of the entry that opened it, so this applies to the ids from `logStart` on.
+    // Also try to read each needed data blob that is not in `listed`, to get an error that names it.
     const logStart = (await firstOf(lister.segments()))?.firstIndex ?? 0;
     for (const id of dataBlobs.live) if (id >= logStart || !listed.has(id)) await archive.getDataBlob(id, signal);
   };

@@ -29,13 +29,14 @@ function answerOf(scribe: ScribeNode): Answer {
 }
 
 /**
- * Waits until the peers have formed a cluster that this worker may lead, and returns the id of that cluster.
+ * Waits until the peers have formed a cluster, and returns the id of that cluster. If the cluster has never had a
+ * leader, also waits until all its scribes are formatted (see `whyNotFirstLeader`).
  *
  * The result's `localHost` is this machine's IP address on the connection to a peer, if a peer was queried.
  *
  * @param beside the scribe in the same node, or null if the worker runs alone.
- * @param whyNotBegin an additional condition for a cluster that has never had a leader. The worker keeps waiting as
- *   long as this function returns a reason.
+ * @param whyNotBegin returns a further reason to keep waiting, or null if there is none. It is called only while the
+ *   cluster has never had a leader.
  */
 export async function findCluster(
   peering: Peering,

@@ -8,7 +8,8 @@
  * 2. When all peers report that same promise, the scribe formats its directory as a first member of that cluster.
  *
  * Step 1 alone would not be enough: the peers answer at different times, so they need not have been blank together.
- * Step 2 shows that they were: each peer was blank from its pick until its promise, and all picks precede all promises.
+ * Step 2 shows that they were. Each peer was blank from when it picked its uuid until it made its promise. A promise
+ * names all the uuids, so the last pick came before the first promise. Between these two moments, all were blank.
  *
  * If some peer is already formatted, no new cluster is formed, and the scribe joins that peer's cluster.
  * See docs/decisions/0068-forming-by-peers-and-a-secret.md.
@@ -62,7 +63,7 @@ export type Step =
   | Wait
   /** Durably promise to join this cluster. */
   | { readonly kind: 'promise'; readonly cluster: ClusterFile }
-  /** Found this cluster: format the directory as one of its first members, under the uuid that the scribe picked. */
+  /** Become a founder of this cluster: format the directory as a first member, under the uuid picked earlier. */
   | { readonly kind: 'found'; readonly cluster: ClusterFile }
   /**
    * Format the directory as a non-voter of an existing cluster. The scribe takes a new uuid, because a blank disk must
@@ -118,8 +119,8 @@ export function clusterAmong(answers: readonly Answer[]): string | Wait {
 
 /**
  * Returns the reason why a new cluster must not get its first leader yet, or null once all scribes are formatted.
- * Without this wait, a majority could accept writes and then be wiped while the other scribes are still blank. No disk
- * would show that the cluster had existed, and the scribes would silently form an empty one.
+ * Without this wait, a majority of the scribes could accept writes and then lose their disks, while the others are
+ * still blank. No disk would show that the cluster had existed, and the scribes would silently form a new, empty one.
  */
 export function whyNotFirstLeader(answers: readonly Answer[]): string | null {
   const late = answers.filter(({ kind }) => kind !== 'formatted');

@@ -14,7 +14,7 @@ import { Client } from '../../node/client/client.ts';
 import { type Contacts, findLeader, newestAmong } from '../operator/control/members.ts';
 import type { PeerWaiter } from './peer-waiter.ts';
 
-/** How long one request waits for the membership change. After that the leader still continues the change. */
+/** How long one request waits for the membership change. If the request times out, the leader continues the change. */
 const DEADLINE_MILLIS = 3000;
 
 /**
@@ -24,9 +24,11 @@ const DEADLINE_MILLIS = 3000;
  */
 export function changeFor(own: ScribeMember, isEmpty: boolean, configuration: Configuration): MembershipChange | null {
   if (isMember(configuration, own.storageUuid)) return null;
-  // Look for an earlier disk of this scribe: `former` among the current voters, and `joining` among the future voters
-  // of a running membership change. An earlier disk is a member with this scribe's id or, failing that, its address.
-  // The ids differ if the earlier scribe had moved to this address, because an id is derived from the first address.
+  // Look for a member that is an earlier disk of this scribe. `former` is such a member among the current voters, and
+  // `joining` is one among the future voters of a running membership change.
+  //
+  // Search by scribe id first, and then by address. A scribe's id is derived from the first address that it had. So if
+  // the earlier disk had moved here from another address, its id differs from this scribe's, and only the address fits.
   const [former, joining] = [configuration, configuration.target].map(
     (set) =>
       set?.scribes.find(({ scribeId }) => scribeId === own.scribeId) ??
@@ -64,8 +66,8 @@ async function askToJoin(
 ): Promise<string> {
   const leader = await findLeader(contacts, 0);
   const { configuration } = leader.status;
-  // A scribe's id is derived from its first address. If a peer has moved away from an address, a new scribe at that
-  // address gets the same id as the peer. The new scribe must not replace the peer, which is still in use.
+  // A scribe's id is derived from the first address that it had. So if a peer has moved away from an address, a new
+  // scribe at that address gets the same id as the peer. It must not replace that peer, which is still in use.
   const moved = configuration.scribes.find((member) => member.scribeId === scribeId && member.address !== address);
   if (moved !== undefined && moved.storageUuid !== storageUuid && contacts.scribes.includes(moved.address))
     return `this scribe's id ${scribeId} belongs to the peer at ${moved.address}; give this scribe another address and an empty directory`;

@@ -30,7 +30,8 @@ export async function checkOwnership(peering: Peering, localVolume: LocalVolume,
   }
   if (!isAlone) return;
   // According to this directory, its scribe is the only member, so nothing can have been committed without it. If a
-  // peer has committed more entries, this directory must be an old copy, made before other members were added.
+  // peer has committed entries beyond the end of this directory's log, the directory must be an old copy, made before
+  // other members were added.
   const scribes = await peering.statusesOf(await peering.ask(), clusterId);
   if (scribes.some(({ commitIndex }) => commitIndex > lastIndex))
     throw notOwn(peering, localVolume, 'is an old copy, made before other members were added');
@@ -38,11 +39,12 @@ export async function checkOwnership(peering: Peering, localVolume: LocalVolume,
 
 /**
  * Checks that a scribe with a new address is not a copy of a running scribe. Waits until every peer has shown that it
- * is a different scribe, and rejects with WRONG_IDENTITY if a peer is the same scribe. `former` is this scribe with its
- * old address.
+ * is a different scribe, and rejects with WRONG_IDENTITY if a peer is the same scribe.
  *
- * The scribe starts answering queries before it queries the peers. So if two copies start at the same time, at least
- * one of them detects the other.
+ * The scribe answers queries itself while it queries the peers. So if two copies start at the same time, at least one
+ * of them detects the other.
+ *
+ * @param former This scribe's entry in the stored list of members, which has its old address.
  */
 async function ruleOutCopies(
   peering: Peering,

@@ -47,8 +47,8 @@ export const answerPeers = (
 
 /**
  * Queries one peer. It never rejects: a peer that fails to answer or to authenticate itself is reported as `silent`.
- * For a formatted scribe, the answer has the id from its certificate. That id differs from `peer.scribeId` if the
- * scribe has moved to this address.
+ * If the peer is a formatted scribe, the answer has the scribe id from the peer's certificate. That id differs from
+ * `peer.scribeId` if the scribe has moved here from another address.
  */
 export function ask(peer: Peer, { credentials }: Security, signal?: AbortSignal): Promise<ReceivedAnswer> {
   if (credentials === null || signal?.aborted)

@@ -14,8 +14,8 @@ export class PeerWaiter {
   /** Call this when the startup begins to depend on other servers. It resolves `begun`. */
   begin: () => void = () => {};
   /**
-   * Resolves at the first call of `begin` or `pause`. The function that starts the node then returns, and the rest of
-   * the startup continues in the background.
+   * Resolves when the startup first has to wait for other servers, that is, at the first call of `begin` or `pause`.
+   * `Servers.start` (embed/by-peers.ts) then returns, and the rest of the startup continues in the background.
    */
   readonly begun = new Promise<void>((resolve) => {
     this.begin = resolve;

@@ -1,7 +1,9 @@
 /**
- * Reads a scribe's directory at startup and, if it is blank, formats it. forming.ts decides each step of that
- * bootstrap; this file queries the peers and does the writes. Until the directory is formatted, the scribe's uuid and
- * promises are kept in the file `tls/forming.json`, so that they survive a restart.
+ * Reads a scribe's directory at startup. If the directory is blank, runs the bootstrap, which ends by formatting it.
+ * forming.ts decides each step of the bootstrap; this file queries the peers and does the writes.
+ *
+ * During the bootstrap, a scribe may "promise" to form a cluster with one list of first members. Until the directory is
+ * formatted, the scribe's uuid and promises are kept in the file `tls/forming.json`, so that they survive a restart.
  */
 
 import { existsSync } from 'node:fs';
@@ -32,7 +34,7 @@ import type { Peering } from './peering.ts';
 const SCHEMA = 1;
 /**
  * How long a blank scribe without peers listens for connections from an existing cluster, before it forms a new one.
- * The servers of a cluster try to reconnect to a missing member at least once a second.
+ * This is long enough, because the servers of a cluster try to reconnect to a missing member at least once a second.
  */
 const QUIET_MILLIS = 1500;
 
@@ -97,9 +99,9 @@ export async function readVolume({ directory, allowBuffered }: Volume): Promise<
  * Runs the bootstrap until the directory is formatted, either for a new cluster or for the cluster of a peer.
  *
  * @param security Must have a certificate for `NO_CLUSTER`, the cluster id of a scribe that has no cluster yet.
- * @param mayBeMissed Whether an existing cluster may be missing this scribe, although it has no peers and would form a
- * cluster alone. The scribe's disk may have been wiped, and its peers left out by mistake. If true, the scribe first
- * listens for a while, and forms no cluster as long as servers of an existing cluster connect to its address.
+ * @param mayBeMissed True if the scribe has no peers and would form a cluster alone, but might be a member of an
+ * existing cluster: its disk may have been wiped, and its peers left out by mistake. The scribe then first listens for
+ * QUIET_MILLIS, and forms no cluster as long as servers of an existing cluster keep connecting to its address.
  */
 export async function form(
   peering: Peering,
@@ -139,9 +141,11 @@ export async function form(
 }
 
 /**
- * Returns the bootstrap state that an earlier start has stored, or a new state with a new uuid. A state that was stored
- * for another address is never used. It was written by a different scribe, and the promises in it could make this
- * scribe format itself under the uuid of a disk that it has lost (R26).
+ * Returns the bootstrap state that an earlier start has stored, or a new state with a new uuid.
+ *
+ * A state that was stored for another address is never used, because a different scribe wrote it. Its promises list the
+ * first members with their uuids, and may name this scribe with the uuid of a disk that it has since lost. This scribe
+ * must not format itself under that uuid (R26).
  */
 async function recall(peering: Peering, localVolume: LocalVolume): Promise<Blank> {
   const path = recordIn(localVolume.directory);

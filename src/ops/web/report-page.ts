@@ -12,7 +12,7 @@ export interface Tile {
   readonly note: string;
   /** Colours the tile. Set it only if the tile says whether a result is good or bad. */
   readonly health?: 'good' | 'warning' | 'bad';
-  /** Set this if the value is a phrase instead of a number. Wide tiles are shown in a second row. */
+  /** Set this if the value is a phrase instead of a number. Such a tile is wide, and is shown in a second row. */
   readonly isWide?: boolean;
 }
 

@@ -7,9 +7,10 @@
  * The blocks of a blob lie in one or both of two places:
  * - In the blob's own file, which holds the blocks, then their checksums, then a trailer. The checksums are salted with
  *   the blob's id, the block's position and the cluster's id, so that a block in the wrong place fails its check.
- * - In the journal's segments, if the bytes arrived in the log as out-of-line values (kept-segments.ts). Each value
- *   forms a "run" of consecutive blocks. If the blob also has its own file, the runs hold the blocks after that file's
- *   end. A copy with runs grows with the log, and has gaps if this scribe has skipped a part of the log.
+ * - In the journal's segments, if the bytes arrived in the log as out-of-line values (kept-segments.ts). The blocks
+ *   that arrived in one log entry form a "run". If the blob also has its own file, that file holds the first blocks,
+ *   and the runs hold the rest. A copy with runs grows with the log, and has gaps if this scribe has skipped a part of
+ *   the log.
  *
  * object-store.ts adds the metadata of snapshots and bundles. folder.ts manages the folder and its small files,
  * new-file.ts writes a file atomically, and open-files.ts caches the files that are open for reading.
@@ -95,9 +96,9 @@ class Copy {
 export type Finish = (id: BlobId) => Promise<void>;
 
 /**
- * The parts of `BlobFiles` that must exist only once for each disk. That matters most for `KeptSegments`, which deletes
- * every kept segment in which it knows of no data blob. A second instance would therefore delete the data blobs that
- * only the first instance knows. The constructor does no I/O.
+ * The parts of `BlobFiles` that must exist only once for each disk. That matters most for `KeptSegments`. An instance
+ * of it deletes a kept segment unless it knows of a data blob in that segment. A second instance would therefore delete
+ * the data blobs that only the first instance knows. The constructor does no I/O.
  */
 export class BlobDisk {
   readonly folder: BlobFolder;
@@ -165,8 +166,8 @@ export class BlobFiles {
    * Registers a run that was found in the log. If the journal is open for writing, the caller must first have called
    * `kept.hold` for the run's segment, so that the journal does not reuse the segment.
    *
-   * If the same run is already registered at another place on the disk, the new place replaces the old one. This can
-   * happen because repairing a damaged batch moves the batch.
+   * If the same run is already registered at another place on the disk, the new place replaces the old one. This
+   * happens when the run's batch was damaged, and the repair has written the batch to a new place in the journal.
    */
   addRun(run: Run): void {
     const copy = this.#copies.get(run.dataBlob);
@@ -353,9 +354,9 @@ export class BlobFiles {
   }
 
   /**
-   * Reads blocks into `rest`, beginning at `block`. Stops where the blocks are no longer adjacent on the disk, or where
-   * the next group of TABLE_BLOCKS checksums begins. Resolves with the number of blocks read, which is 0 if the copy
-   * does not have `block`.
+   * Fills `rest` from its start with the blob's blocks from number `block` on. Stops early at the end of the run or of
+   * the blob's own file, and at the end of a group of TABLE_BLOCKS blocks, whose checksums are read together. Resolves
+   * with the number of blocks read, which is 0 if the copy does not have `block`.
    */
   async #readSome(id: BlobId, copy: Copy, block: number, rest: Piece): Promise<number> {
     const run =

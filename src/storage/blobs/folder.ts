@@ -2,8 +2,8 @@
  * Manages the folder `blobs` beside a journal. The journal's lock protects this folder too. Apart from the blobs, it
  * holds:
  * - Small metadata files. Each has two copies of its content, so that it survives damage to one of them.
- * - The reserve: a file that only occupies space. To free a full disk, the log must be dropped, but that first needs
- *   room for a new snapshot. The snapshot then gets the reserve's space.
+ * - The reserve: a file that only occupies space. A full disk is freed by dropping the start of the log. That first
+ *   needs room for a new snapshot, so the snapshot gets the reserve's space.
  *
  * docs/internals/disk-format.md describes the formats.
  */
@@ -100,9 +100,9 @@ export class BlobFolder {
   }
 
   /**
-   * Resizes the reserve. Resolves with whether the disk has room: true after a successful resize, and false after a
-   * resize that failed for lack of space. Any other error says nothing about the space, so the result of the previous
-   * call is repeated. A result of true therefore does not prove that the resize succeeded; `reservedBytes` shows that.
+   * Tries to resize the reserve to `bytes`. Resolves with true on success, and with false if the disk has no room.
+   * Any other error says nothing about the space, so the call then resolves with the same result as the previous call.
+   * To know for sure whether the resize has succeeded, read `reservedBytes`.
    */
   reserve(bytes: number): Promise<boolean> {
     const resize = async (): Promise<void> => {

@@ -1,14 +1,14 @@
 /**
- * Tracks the blocks of data blobs that lie in the journal's segments. Out-of-line values arrive as part of the log. To
- * avoid writing them twice, they stay where the journal wrote them, and their segment is kept after the log is dropped.
- * This takes three steps for a segment N:
+ * Tracks the journal segments that hold blocks of data blobs. Such blocks come from out-of-line values, which arrive as
+ * part of the log. To avoid writing them twice, they stay where the journal wrote them, and their segment is kept even
+ * after its log entries have been dropped. This takes three steps for a segment N:
  * 1. `hold` creates an empty file `kept-N.log`. When the journal no longer needs the segment, it sees that file, and
  *    renames the segment to that name instead of reusing it. The segment thus replaces the empty file.
  * 2. `save` writes the file `N.index`, which lists the values in the segment. Until then, only the log has that list.
  * 3. `sweep` deletes both files once none of the values is needed any more.
  *
- * A block is "live" while it is still needed. A few live blocks can keep a whole segment on the disk. `victims` chooses
- * such segments for compaction, which rewrites their live blocks elsewhere.
+ * A block is "live" while it is still needed. A few live blocks can keep a whole segment on the disk. The method
+ * `victims` chooses such segments for compaction, which rewrites their live blocks elsewhere.
  *
  * The caller must not let calls of the asynchronous methods overlap.
  */
@@ -148,7 +148,10 @@ export class KeptSegments {
     assert(this.isSaved, 'no segment is held or added while the indexes are being saved');
   }
 
-  /** Allows `sweep` to delete kept segments that have no readable index. Call this only if no data blob is missing. */
+  /**
+   * Allows `sweep` to delete kept segments that have no readable index file. Call this only if no data blob is missing,
+   * because such a segment might hold the blocks of a missing one.
+   */
   forgetUnknown(): void {
     this.#hasStrays ||= this.#unknown.size > 0;
     this.#unknown.clear();

@@ -18,8 +18,8 @@ const MAX_UNSYNCED_BYTES = 2 * 1024 * 1024;
 /** Size of the stage: the aligned buffer in which bytes are collected, and which is written when it is full. */
 const STAGE_BYTES = 1024 * 1024;
 /**
- * The length of a direct write is a multiple of this, the largest page size. No page is then written partly with direct
- * I/O and partly through the page cache.
+ * The length of a direct write is a multiple of this, which is the largest size that a memory page can have. So no page
+ * is written partly with direct I/O and partly through the page cache.
  */
 const DIRECT_UNIT_BYTES = 64 * 1024;
 

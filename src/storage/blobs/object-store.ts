@@ -4,8 +4,8 @@
  * holds its manifest and, once a worker has verified the snapshot, a record of that (the "verification"). An object
  * exists once its label is durable.
  *
- * A snapshot may be used only after its verification is durable in the label. This class drops the unverified snapshots
- * that newer snapshots have superseded. The caller decides when to drop a verified snapshot.
+ * A snapshot may be used only after its verification is durable in the label. `ObjectStore` itself drops the unverified
+ * snapshots that newer snapshots have superseded. Its caller decides when to drop a verified snapshot.
  */
 import { Semaphore } from '../../base/concurrency.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -178,8 +178,8 @@ export class ObjectStore {
   }
 
   /**
-   * Writes the object's label, and then drops the unverified snapshots that are superseded. Does nothing if the object
-   * already has a label and `object` brings no later verification.
+   * Writes the object's label, and then drops the unverified snapshots that are superseded. If the object already has a
+   * label, this happens only if `object` has a later verification than that label.
    */
   async #label(object: StoredObject): Promise<void> {
     const known = this.#objects.get(object.id);

@@ -1,7 +1,7 @@
 /**
  * A small cache of open files for reading blobs. The files are read with direct I/O, for two reasons. A reader that
- * catches up on old data would otherwise fill the page cache. And the kernel's read-ahead would be wasted, because a
- * reader may ask another scribe for the next range.
+ * catches up on old data would otherwise fill the page cache. And the kernel's read-ahead would be wasted, because the
+ * reader may fetch its next range from another scribe.
  */
 import { constants, type FileHandle, open } from 'node:fs/promises';
 import { getSystemErrorName } from 'node:util';
@@ -18,7 +18,7 @@ import { codeOf } from '../file-errors.ts';
 export const ALIGNMENT = 4096;
 /** The maximum number of cached files. A file that has left the cache stays open until its reads have ended. */
 const MAX_OPEN = 16;
-/** The cache is emptied this long after the first file was added to it. */
+/** No file stays in the cache longer than this, even if it is used often. One timer empties the whole cache. */
 const OPEN_MILLIS = 1000;
 
 /**

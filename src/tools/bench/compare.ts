@@ -60,9 +60,9 @@ export const commonAnswers = (all: readonly Contender[]): Answer[][] =>
 
 /**
  * The regression check (`failuresOf`) requires each answer to reach a share of the baseline's answer, such as 0.9. If
- * the two confidence intervals overlap, the difference may be noise, and the required share is multiplied by this
- * factor: 0.9 becomes 0.45. Overlap alone is not enough to pass, because a single stall can make a confidence interval
- * so wide that it overlaps any other.
+ * the two confidence intervals overlap, the difference may be noise, so the required share is multiplied by this
+ * factor: 0.9 becomes 0.45. The factor is not 0, which would let every overlap pass, because a single stall can make a
+ * confidence interval so wide that it overlaps any other.
  */
 const EXCUSED = 0.5;
 

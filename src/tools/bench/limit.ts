@@ -61,8 +61,8 @@ const OWN_CORE = 0.75;
  */
 const CONTENDED = 0.4;
 /**
- * Work may be held back for a share of the time, by a leader that lets a snapshot keep up or by a CPU quota. From this
- * share on, that counts as the limit, because it ruins the p99.
+ * A leader may hold back writes so that a snapshot can keep up, and a CPU quota may hold back a thread. Either counts
+ * as the limit if it takes at least this share of the time, because it then ruins the p99.
  */
 const HELD = 0.15;
 /**
@@ -71,8 +71,9 @@ const HELD = 0.15;
  */
 const FULL = { from: 0.7, to: 1.6 };
 /**
- * A disk or link counts as the limit if its latency is at least this share of a call's latency. A call often waits for
- * two writes: the one in progress, and then its own. So one write may be only half of a call that the disk limits.
+ * A disk or link counts as the limit if its latency is at least this share of a call's latency. The share is this low
+ * because a call often waits for two writes: the one in progress, and then its own. So even if the disk is the limit,
+ * one write may take only half as long as the call.
  */
 const DOMINANT = 0.4;
 /** A disk stall explains a p99 latency if the stall lasted longer than this share of the p99. */
@@ -112,8 +113,8 @@ function limitsOnWritePath(step: Measured, hardware: Hardware, examine: typeof f
 
 /**
  * Returns whether the processors of a process's host were saturated, and threads queued for them.
- * @param apart A thread whose waiting time is left out, to find out whether the other threads queued too. It is not
- * left out if only one process was observed on the host.
+ * @param apart A thread whose waiting time is not counted, to find out whether the other threads queued too. This
+ * parameter has no effect if only one process was observed on the host.
  */
 function isContended({ utilization }: Measured, { host, processors }: Utilization, apart?: ThreadUse): boolean {
   const there = utilization.filter((it) => it.host === host);
@@ -128,8 +129,8 @@ const isSaturated = ({ running, waiting }: ThreadUse): boolean => running + wait
 const isStarved = ({ running, waiting }: ThreadUse): boolean => waiting >= Math.max(HELD, 3 * running);
 
 /**
- * Returns a limit for each thread that hardly ever slept. Skips a thread that was mostly held up by contention for the
- * host's processors, which `fullProcessors` reports.
+ * Returns a limit for each thread for which `isUsedUp` is true, by default each thread that hardly ever slept. Skips a
+ * thread that was mostly held up by contention for the host's processors, which `fullProcessors` reports.
  */
 function saturatedThreads(step: Measured, process: Utilization, isUsedUp = isSaturated): Limit[] {
   const { id, host, roles } = process;
@@ -201,10 +202,11 @@ function partsOfCall(step: Measured, hardware: Hardware) {
   const stages = utilization.find(({ roles }) => roles.includes('leader'))?.stages;
   // A call's latency is counted from when the call was due, and its service time from when it was sent. The two differ
   // if most callers are busy, because a due call then waits for a free caller. That wait is a symptom of the bottleneck
-  // and not its cause, so use the service time in that case.
+  // and not its cause. So use the service time if more than half of the callers are busy (`inFlight`).
   const inFlight = ((result.throughput / load.batch) * result.serviceMicros.p50) / 1e6;
   const { p50 } = inFlight > load.outstanding / 2 ? result.serviceMicros : result.latencyMicros;
-  // For a closed loop with many callers, derive the mean latency from the throughput. Unlike p50, it includes stalls.
+  // In a closed loop with many callers, derive the mean latency from the throughput. Unlike p50, the mean includes
+  // stalls.
   const whole =
     load.rate === null && load.outstanding > 1 ? (1e6 * load.outstanding * load.batch) / result.throughput : p50;
   const [queue = 0, quorum = 0, apply = 0] = [stages?.queue, stages?.quorum, stages?.apply].map((it) => it?.p50Micros);

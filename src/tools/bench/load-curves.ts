@@ -57,8 +57,8 @@ export function loadCurves(all: readonly CurvePoint[], percentile: string, unit:
 }
 
 /**
- * A dot of the chart shows the median latency of all trials with a similar rate: one that differs from the dot's rate
- * by less than this factor. A single trial would be too noisy: trials are short, so one stall spoils a trial's p99.
+ * Two rates count as similar if they differ by less than this factor. A dot of the chart shows the median latency of
+ * all trials with a similar rate. A single trial would be too noisy: trials are short, so one stall spoils the p99.
  */
 const ALIKE = 1.15;
 

@@ -9,7 +9,7 @@ import type { SystemSample } from './system-samples.ts';
 
 /** A run of consecutive slow seconds. */
 export interface Outlier {
-  /** The interval in seconds since the start of the load. `from` is inclusive, and `to` is exclusive. */
+  /** The start (inclusive) and the end (`to`, exclusive), in seconds since the start of the load. */
   readonly from: number;
   readonly to: number;
   readonly longestMicros: number;

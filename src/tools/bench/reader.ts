@@ -1,7 +1,7 @@
 /**
- * Measures, for `bench`, how long a write takes to reach a program that follows the log. The time runs from when the
- * benchmark was due to make a call until the reader has received the call's last entry. A run consists of several
- * loads. They share one reader, because a new reader would first have to catch up with the whole log.
+ * Measures, for `bench`, how long a write takes to reach a program that follows the log. The measured time starts when
+ * a call is due to be made, and ends when the reader has received the call's last entry. All loads of a benchmark run
+ * share one reader, because a new reader would first have to catch up with the whole log.
  */
 import { EventEmitter, once } from 'node:events';
 import { isScriptoriumError } from '../../base/errors.ts';
@@ -12,7 +12,10 @@ import { sequenceOf } from '../load/workload.ts';
 
 export interface ReaderStats {
   readonly latencyMicros: Latencies;
-  /** The number of calls that never reached the reader. Each is recorded as if it had arrived when the wait ended. */
+  /**
+   * The number of calls that had not reached the reader when `finish` stopped waiting. Their latencies are recorded as
+   * if they had arrived at that moment.
+   */
   readonly unseen: number;
   /** The code of the error that stopped the reader, or null. */
   readonly error: string | null;

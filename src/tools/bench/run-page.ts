@@ -1,4 +1,7 @@
-/** Renders a benchmark run as one HTML page, with its headline results, charts and tables. */
+/**
+ * Renders a benchmark run as one HTML page, with its headline results, charts and tables. A *step* is the report of one
+ * measured load.
+ */
 import { formatCount, formatMicros } from '../../base/format.ts';
 import { type Chart, type ChartEvent, formatClock, type Line } from '../../ops/web/browser/data.ts';
 import { pageOf, type Table, timeAxis } from '../../ops/web/report-page.ts';
@@ -102,7 +105,10 @@ function overTime(steps: readonly BenchReport[], metric: 'acknowledged' | 'p99Mi
   };
 }
 
-/** Makes the charts of a sustained load. It was measured in consecutive parts, and each chart shows all of them. */
+/**
+ * Makes the charts of a sustained load, which is one long load that is measured as consecutive steps. Each chart joins
+ * all steps on one time axis.
+ */
 function sustainedCharts({ steps, sustained }: BenchRun): Chart[] {
   const seconds = steps.flatMap(({ result }) => result.perSecond);
   const events = sustained?.dropSecond == null ? [] : [{ from: sustained.dropSecond, label: 'the step' }];
@@ -178,8 +184,8 @@ export function runPageOf(run: BenchRun): string {
       ...(run.sustained === undefined ? [stagesTable(run), outliersTable(steps)] : []),
     ],
     summary: [],
-    // The page embeds the raw report. For a sustained run, the results of the individual parts (`steps`) are left out.
-    // Such a run can last a day, and its histograms would overwhelm a browser.
+    // The page embeds the raw report. For a sustained load, the steps are left out: such a load can last a day, and the
+    // histograms of all its steps would overwhelm a browser.
     report: run.sustained === undefined ? run : { ...run, steps: [] },
   });
 }

@@ -33,9 +33,12 @@ const CROWDED = 0.2;
 const STOLEN = 0.05;
 /** Loads that reach this share of the highest throughput count as equally fast. */
 const AS_FAST = 0.95;
-/** The report warns of noise if the upper end of a result's range is at least this multiple of the lower end. */
+/** The report warns of noise if an answer's confidence interval ends at this multiple of its lower end, or higher. */
 const AGREEING = 1.2;
-/** The report warns of a disk that is this many times slower than the slowest disk of the fastest commit quorum. */
+/**
+ * The report warns of a disk that is this many times slower than the disk for which commits wait. With a commit quorum
+ * of two, commits wait for the second fastest disk.
+ */
 const SLOWER = 4;
 
 /** Formats the ratio of `value` to `other`. Returns an empty string if `other` is missing or 0. */
@@ -187,8 +190,8 @@ export const crowdingOf = (share: number): string[] =>
 
 /**
  * Warns if the hypervisor took much processor time (steal time). Checks the loads from which the answers come, and also
- * all long trials. Those trials matter because steal time can make one of them miss the latency goal, and the search
- * then reports too low a rate.
+ * all other loads that ran for at least MIN_RANGE_SECONDS. The others matter in a search for the highest rate: if steal
+ * time makes one of them miss the latency goal, the search reports too low a rate.
  */
 function stealTimeOf(run: BenchRun): string[] {
   const long = run.steps.filter(({ result }) => result.seconds >= MIN_RANGE_SECONDS);
@@ -202,7 +205,8 @@ function stealTimeOf(run: BenchRun): string[] {
 /** Returns all warnings about conditions that may have distorted the run's results. */
 export function warningsOf(run: BenchRun): string[] {
   const { steps, hardware, answers } = run;
-  // Skip loads on servers that `bench` did not start. Those servers' processor time would count as other programs'.
+  // Skip loads on servers that `bench` did not start, for which `cpuSecondsPerMillion` is null. The processor time of
+  // such servers would be counted as that of other programs.
   const samples = steps.flatMap((step) => (step.cpuSecondsPerMillion === null ? [] : step.samples));
   const others = median(samples.map(({ othersShare }) => othersShare)) ?? 0;
   const needed = quorumDisk(hardware, 'p50Micros') ?? Number.POSITIVE_INFINITY;

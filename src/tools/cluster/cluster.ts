@@ -59,8 +59,8 @@ export interface ClusterOptions extends Omit<ServerOptions, 'machine' | 'foregro
 }
 
 /**
- * How long `losePower` lets the disks hang before it cuts their power. No fsync completes in this time. A faulty server
- * that does not wait for the fsync still acknowledges many writes, and the power cut then loses them.
+ * How long `losePower` lets the disks hang before it cuts their power. No fsync completes in this time. This exposes a
+ * faulty server that does not wait for the fsync: it goes on acknowledging writes, and the power cut then loses them.
  */
 const STALL_MILLIS = 250;
 

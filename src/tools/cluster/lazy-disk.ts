@@ -61,14 +61,15 @@ export class LazyDisk {
     return disk;
   }
 
-  /** Sets how the files in the top-level directory `below` behave. This also restores their power after a cut. */
+  /** Sets the condition of the files in one top-level directory, named by `below`. This also ends a power cut there. */
   setCondition(below: string, condition: DiskCondition): void {
     this.#command(`${below} ${condition}`);
   }
 
   /**
-   * Simulates a power cut for the top-level directory `below`. Of the sectors with unsynced writes, the fraction
-   * `share` keeps those writes, and the rest lose them. Reads and writes there fail until the next `setCondition`.
+   * Simulates a power cut for one top-level directory. Reads and writes there fail until the next `setCondition`.
+   * @param below The name of the directory.
+   * @param share Of the sectors with unsynced writes, the fraction that keeps those writes. The others lose them.
    */
   cutPower(below: string, share: number): void {
     this.#command(`${below} off ${share}`);

@@ -46,13 +46,13 @@ export interface ServerOptions extends Pick<ProcessOptions, 'program' | 'descrip
   readonly machine?: string | undefined;
   /** Whether the state machine has named logs. Default: true if `machine` is `scriptorium/logs`. */
   readonly hasLogs?: boolean;
-  /** Further flags for every server, for every scribe, and for every worker. */
+  /** Further flags: `flags` for every server, `scribeFlags` for every scribe, and `workerFlags` for every worker. */
   readonly flags?: readonly string[];
   readonly scribeFlags?: readonly string[];
   readonly workerFlags?: readonly string[];
   /** Further flags for the worker with this id. */
   flagsOf?(id: string): readonly string[];
-  /** Flags for the Node.js executable: of every server, and of workers only. */
+  /** Flags for the Node.js executable: `nodeFlags` for every server, and `workerNodeFlags` for workers only. */
   readonly nodeFlags?: readonly string[];
   readonly workerNodeFlags?: readonly string[];
   /** The output of each server is appended to `NAME.log` in this directory. */

@@ -1,7 +1,7 @@
 /**
- * A TCP relay in front of a server, which simulates a network partition between the server and chosen processes.
- * During a cut the relay holds bytes back, in one direction or both, and the connections stay open. When the cut is
- * healed, the bytes arrive late. The relay can also add delay and limit bandwidth.
+ * A TCP relay in front of a server, which simulates a network partition (a "cut") between the server and chosen
+ * processes. During a cut the relay holds bytes back, in one direction or both, and the connections stay open. When the
+ * cut is healed, the bytes arrive late. The relay can also add delay and limit bandwidth.
  *
  * All connections come from loopback, so their addresses do not identify the process. The relay asks the kernel which
  * process owns each connection (socket-owners.ts).

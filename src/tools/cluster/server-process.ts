@@ -29,8 +29,8 @@ export interface ProcessOptions {
   /** A command prefix that execs the server in another environment, such as a network namespace. */
   readonly within?: readonly string[];
   /**
-   * If true, the server shares the caller's terminal, and the caller must stop the server, even when interrupted by a
-   * signal. If false, the server is killed when this process exits, even if the server hangs.
+   * If true, the server shares the caller's terminal. The caller must then stop the server itself, also when a signal
+   * interrupts the caller. If false, this process kills the server on exit, which also ends a server that hangs.
    */
   readonly foreground?: boolean | undefined;
 }
@@ -141,7 +141,7 @@ export class ServerProcess {
 
   /** Sends SIGTERM and waits for the exit. Also sends SIGCONT, in case SIGSTOP has frozen the process. */
   async stop(): Promise<Exit> {
-    // A child that has closed its IPC channel is exiting already, and may no longer handle the signal.
+    // A child that has closed its IPC channel is exiting already. Send it no SIGTERM, which it may no longer handle.
     if (this.#child.connected) this.kill('SIGTERM');
     this.kill('SIGCONT');
     return await this.exited;

@@ -31,11 +31,11 @@ export interface Questions {
   /** Describes the user data that the cluster holds. Returns null if it holds none. */
   contents(question: { readonly workers: readonly string[] }): Promise<string | null>;
   /**
-   * Returns why a new, empty cluster must not use the archive at `url`, or null if it may. The archive may hold the
-   * history of earlier clusters only if the operator has listed their ids, which are in `confirmed`.
+   * Returns why a new, empty cluster must not use the archive at `url`, or null if it may. If the archive holds the
+   * history of earlier clusters, the operator must confirm each of them by its id. `confirmed` has those ids.
    */
   emptyStart(question: { readonly url: string; readonly confirmed: readonly string[] }): Promise<string | null>;
-  /** Creates this host's scribe from an archive. While it works, it prints lines that begin with `progress`. */
+  /** Creates this host's scribe from an archive. Meanwhile, prints lines that begin with the word `progress`. */
   restore(question: {
     readonly url: string;
     readonly keyFile: string | undefined;

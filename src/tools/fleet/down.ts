@@ -39,9 +39,9 @@ const removeUnits = (fleet: Fleet, host: Host): readonly string[] =>
 /**
  * Returns shell code that kills all processes of the fleet. Their data is about to be deleted, so SIGKILL does no harm.
  *
- * The script finds the processes by searching their environments for `NAME=value`. `sudo` copies the script's text into
- * the script's own environment, so a script that contained this string would kill itself. To prevent that, the name and
- * the value are quoted separately.
+ * The script finds the processes by searching their environments for `NAME=value`: PROCESS_MARK and the fleet's id.
+ * `sudo` copies the script's text into the script's own environment, so a script that contained this string would kill
+ * itself. The name and the value are therefore quoted separately, which keeps that exact string out of the text.
  */
 const endProcesses = ({ file }: Fleet): string => sh`unset ${PROCESS_MARK}; tenths=0
   while marked=$(grep -ls ${PROCESS_MARK}=${file.fleetId} /proc/[0-9]*/environ | cut -d / -f 3); [ -n "$marked" ]; do
@@ -60,9 +60,10 @@ const removeFolder = (fleet: Fleet, host: Host): string => sh`if [ -d ${host.roo
   fi`;
 
 /**
- * Returns shell code that fails if a server has ever run on the host. It guards the removal of a fleet that
- * `fleet.json` shows in the phase `preparing`. Such a fleet should have no data, so its removal needs no --yes. But the
- * file may be an old copy, or another `fleet up` may have started the servers since.
+ * Returns shell code that fails if a server has ever run on the host, which leaves a `.process` link behind.
+ *
+ * The check is for a fleet whose phase in `fleet.json` is `preparing`. Such a fleet should have no data, so its removal
+ * needs no --yes. But `fleet.json` may be an old copy, or another `fleet up` may have started the servers since.
  */
 const refuseIfUsed = (host: Host): string => sh`for record in ${host.path('run')}/*.process; do
     [ ! -L "$record" ] || { echo 'servers have run on this host, so "fleet down" needs --yes' >&2; exit 1; }

@@ -6,7 +6,7 @@
 import { decodeKeyPage, encodeKeysQuery } from '../../apps/kv/format.ts';
 import { Client } from '../../node/client/client.ts';
 
-/** Matches the keys that `stress` writes, such as `kind:stress-<run id>:`. A failed run leaves its keys behind. */
+/** Matches the keys of `stress`, which begin with `<kind>:stress-<run id>:`. A failed run leaves its keys behind. */
 const KEY_OF_STRESS = /^[a-z]+:stress-[0-9a-f]{16}:/;
 const SHOWN_CHARACTERS = 60;
 

@@ -109,8 +109,8 @@ export const hasS3 = (): boolean => dependenciesOf(PACKAGE).some(([name]) => nam
 
 /**
  * Lays out `node_modules` for a release. Returns a map from each dependency's path in the release to its directory on
- * this machine. Dependencies go to the top level. If a package would find another version of a dependency there, the
- * version that it needs goes into the package's own `node_modules`.
+ * this machine. A dependency normally goes into the top-level `node_modules`. But if Node would resolve its name to a
+ * different version that is already laid out, it goes into the `node_modules` of the package that needs it.
  */
 function layOutDependencies(): ReadonlyMap<string, string> {
   const laidOut = new Map<string, string>();

@@ -22,8 +22,9 @@ const asLine = (script: string): string => `${script.replaceAll('\\', '\\\\').re
 
 const MAX_OUTPUT_CHARACTERS = 64 * 1024 * 1024;
 /**
- * The longest path of the system's temporary directory under which a socket still fits. The path of a Unix socket is
- * limited to 103 bytes. Our directory and socket names take 25 bytes, and `ssh` temporarily appends 17 more.
+ * Sockets are created in the system's temporary directory only if its path has at most this length, and otherwise in
+ * `/tmp`. The path of a Unix socket is limited to 103 bytes. The names that `newSocket` adds take 25 bytes, and `ssh`
+ * temporarily appends 17 more.
  */
 const MAX_PARENT_BYTES = 61;
 /** How long a script may take to end after its `signal` was aborted. */

@@ -40,7 +40,7 @@ async function keepOpen(fleet: Fleet, host: Host, tried: (failure: string | null
     // whereas `ssh -N`, which only forwards ports, would keep running.
     const { stderr } = await host.ssh.run('echo is open; read -r _', { forwards, onLine, holdsInput: true });
     tried(`no tunnel to ${host.name}: ${lastLines(stderr)}`);
-    // Do not retry a rejected login. Repeated failures could get this machine banned by the host.
+    // Give up if the very first login is rejected. Repeated failures could get this machine banned by the host.
     if (attempt === 0 && stderr.includes('Permission denied (')) return;
     await pause(REOPEN_MILLIS, null, { ref: false });
   }

@@ -3,7 +3,7 @@
  * Running it again completes an interrupted installation, or starts servers that have stopped.
  *
  * Once any server has been started, `fleet up` must never again format a scribe as a voter. That scribe may have voted
- * before, and would have forgotten its votes (rule R26). So `fleet.json` records a phase, which changes from
+ * before, and formatting would erase its votes (rule R26). So `fleet.json` records a phase, which changes from
  * `preparing` to `formed` before the first server starts. In a formed fleet, a scribe that has lost its journal can
  * only be replaced, through a membership change.
  */
@@ -56,7 +56,7 @@ export interface UpOptions extends Required<Pick<FleetFile, 'zones' | 'workerFla
   readonly sshConfiguration: string | undefined;
   /** The contents of the files to which `workerFlags` refer, by their paths relative to `home`. */
   readonly files: Readonly<Record<string, string>>;
-  /** The archive that the workers are configured to write. Its paths refer to the hosts, not to this machine. */
+  /** The archive to which the workers write. Any path in it is a path on the hosts, not on this machine. */
   readonly archive: { readonly url: string | undefined; readonly keyFile: string | undefined };
   /** The URL of the archive to restore from, as seen from the hosts. */
   readonly from: string | undefined;
@@ -221,7 +221,7 @@ async function makeClusterFile({ fleet, facts, progress }: Work): Promise<void> 
 /** Creates the certificates that are missing, and renews those that expire soon. */
 async function certifyAll(fleet: Fleet): Promise<void> {
   const { home } = fleet;
-  // The operator may have moved the certificate authority to a safer place.
+  // The operator may have moved the certificate authority to a safer place. Without it, no certificate can be issued.
   if (fleet.file.phase === 'formed' && !hasAuthority(join(home, 'ca'))) return;
   const cluster = await readClusterFile(fleet.clusterFile);
   await certifyCluster(cluster, home, join(home, 'ca'));
@@ -306,8 +306,8 @@ async function prepare(work: Work, options: UpOptions): Promise<void> {
 }
 
 /**
- * Updates the files of a formed fleet, and reinstalls the hosts in `replace` that have no journal. A missing journal on
- * any other host is an error, and the host is not reinstalled: its disk may just be unmounted.
+ * Updates the files of a formed fleet, and reinstalls the hosts in `replace` that have no journal. If any other host
+ * has no journal, this throws and does not reinstall that host, because its disk may just be unmounted.
  */
 async function refresh(work: Work, replace: readonly string[]): Promise<void> {
   const { fleet, facts, releaseFor, progress } = work;

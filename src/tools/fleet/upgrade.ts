@@ -108,8 +108,8 @@ export async function fleetUpgrade(fleet: Fleet, progress: Progress): Promise<nu
   if (ended.length > 0) await revive(fleet, ended, wanted, progress);
   for (const state of outdated)
     if (state.pid !== null) await upgradeOne(fleet, state, wanted.get(state.server.host)!, progress);
-  // Delete old releases only if every server was restarted. A server that was not restarted may still load code from an
-  // old release, because `upgradeWithoutRestart` switches its symlink while it runs.
+  // Delete old releases only if this upgrade has restarted every server. Any other server may still load code from an
+  // old release although its symlink names the new one, because `upgradeWithoutRestart` switches only the symlink.
   const finish = outdated.length === fleet.servers.length ? keepOnly : useRelease.bind(null, fleet);
   await onEach(fleet.hosts, (host) => host.must('finish the upgrade', finish(host, wanted.get(host)!)));
   return outdated.length;
@@ -132,8 +132,8 @@ export async function assertUpgraded(fleet: Fleet): Promise<void> {
 }
 
 /**
- * Uploads a new release, which the servers use from their next start. This saves settings that were changed on the
- * running servers. Use it only if those servers have already applied the release's new settings.
+ * Uploads a new release, which the servers use from their next start. Its purpose is to make a setting permanent that
+ * was changed on the running servers. Use it only if they already run with all the settings of the new release.
  */
 export async function upgradeWithoutRestart(fleet: Fleet, progress: Progress): Promise<void> {
   const releaseFor = releasesFor(fleet.home);

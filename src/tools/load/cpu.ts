@@ -21,8 +21,9 @@ function cpuSeconds(pid: number): number {
 export const totalCpuSeconds = (pids: readonly number[]): number => sum(pids.map(cpuSeconds));
 
 /**
- * Starts measuring CPU use. The returned function reports, for the time since this call, the CPU time of the processes
- * in `pids`, and the share (0 to 1) of the machine's processors that all other programs used.
+ * Starts measuring CPU use. The returned function reports two values for the time since this call: `cpuSeconds` is the
+ * CPU time of the processes in `pids`, and `othersShare` is the share (0 to 1) of the processors' time that all other
+ * programs used.
  */
 export function startCpuMeter(pids: readonly number[]): () => { cpuSeconds: number; othersShare: number } {
   const before = processorTimes();

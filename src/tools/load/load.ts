@@ -51,8 +51,8 @@ export interface LoadOptions {
 }
 
 /**
- * The most bytes in flight for a load whose parameters `bench` or `tune` choose automatically. This is half the amount
- * at which a leader starts to refuse a benchmark's synthetic entries.
+ * When `bench` or `tune` choose the parameters of a load themselves, they keep at most this many bytes in flight. A
+ * leader starts to refuse a benchmark's synthetic entries at twice this amount.
  */
 export const MAX_BYTES_IN_FLIGHT = 16 * 1024 * 1024;
 
@@ -73,7 +73,7 @@ const STEADY_DIFFERENCE = 0.05;
 const NOTHING = Number.NaN;
 
 const TICK_MILLIS = 1;
-/** A timer may fire this late even on an idle machine, so a call that is delayed by less counts as on time. */
+/** A timer may fire this late even on an idle machine. So a call that is made less late than this counts as on time. */
 const TIMER_SLACK_MILLIS = 2;
 
 /**
@@ -86,7 +86,7 @@ interface Caller<Answer> {
   readonly failed: (error: unknown) => void;
   /** The sequence number of the current call's first entry. */
   first: number;
-  /** When the current call was due. NOTHING while no call is in flight. */
+  /** When the current call was due, which is where its latency starts. NOTHING while no call is in flight. */
   dueMillis: number;
   sentMillis: number;
 }
@@ -98,7 +98,10 @@ class Load<Answer> {
   readonly #idle: Caller<Answer>[] = [];
   /** The time between two calls of an open loop. 0 in a closed loop. */
   readonly #intervalMillis: number;
-  /** Aborted with null when the last call has ended. Aborted with the error if a call fails in an unexpected way. */
+  /**
+   * Ends the wait in `#pause`. The abort reason is null if the load has stopped and all its calls have ended, or the
+   * error if a call has failed with anything but a ScriptoriumError.
+   */
   readonly #over = new AbortController();
   #recorder = new Recorder(performance.now());
   #dueMillis = performance.now();

@@ -41,8 +41,8 @@ export const ownReading = (): Reading => ({
 });
 
 /**
- * Reads the whole stored log, and yields the size in bytes of each piece. `reader` numbers the scans that run at the
- * same time. A cluster uses that number to spread the scans over its scribes.
+ * Reads the whole stored log in chunks, and yields the size of each chunk in bytes. Scans that run at the same time get
+ * different numbers as `reader`. A cluster uses that number to spread the scans over its scribes.
  */
 export type Scan = (reader: number) => AsyncGenerator<number, void>;
 

@@ -70,8 +70,9 @@ export const utilizationBetween = (before: readonly Reading[], after: readonly R
   });
 
 /**
- * Returns warnings about servers that have no utilization for one of the loads. If the leader is among them, only the
- * leader is reported. Without a warning, a failed server could be mistaken for a slow cluster or a throttled disk.
+ * Returns a warning for each server whose utilization is missing from any of `loads`. If the leader is such a server,
+ * only the leader is reported. Without a warning, a failed server could be mistaken for a slow cluster or a throttled
+ * disk.
  */
 export function absencesIn({ leader, scribes }: Hardware, loads: readonly (readonly Utilization[])[]): string[] {
   const isAway = (role: string, id: string): boolean =>

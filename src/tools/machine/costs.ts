@@ -18,7 +18,7 @@ export interface MachineCosts {
     name: string;
     calls: number;
     refused: number;
-    /** The median time of the calls that took effect. Null if all were refused. */
+    /** The median time to apply a call, counting only calls that took effect. Null if all were refused. */
     applyMicros: number | null;
     /** The reason for the last refusal. */
     why: string;

@@ -38,7 +38,7 @@ function brokenIn(state: unknown): string | null {
 }
 
 /**
- * The name of the two handlers that this file adds to a typed machine: a no-op command, and a query that checks the
+ * This file adds two handlers to a typed machine, both under this name: a no-op command, and a query that checks the
  * invariants.
  */
 const OWN = '(scriptorium)';
@@ -69,7 +69,8 @@ function apply(entry: Pick<Entry, 'index' | 'term' | 'timestampMillis'> & { comm
     if (result === undefined) return;
     if (!isResult(result)) throw new Error(`the state machine returned ${describeWrong(result)}`);
     seen.isOverloaded = isTyped && result[0] === OUTCOME.overloaded;
-    // True if the result quotes a built-in error message, which versions of Node.js may word differently.
+    // `isWorded` means that the result quotes a built-in error message, which versions of Node.js may word differently.
+    // `comparable` changes only such results.
     seen.isWorded = Buffer.compare(machine.comparable?.(result, command) ?? result, result) !== 0;
     return result;
   });
@@ -80,7 +81,7 @@ function apply(entry: Pick<Entry, 'index' | 'term' | 'timestampMillis'> & { comm
 /**
  * Handles one message from the parent thread, in three optional steps:
  * - `pieces`: restarts the state machine as a worker would, by reloading the module and restoring the snapshot that
- *   consists of these pieces. `'own'` stands for a snapshot of the current state.
+ *   consists of these pieces. If `pieces` is `'own'`, a snapshot of the current state is taken and restored.
  * - `entries`: applies these entries.
  * - `checks`: checks the invariants. The result's `millis` is the duration of this check.
  */

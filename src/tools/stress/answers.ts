@@ -7,8 +7,8 @@ import { type Reply, replyParser } from '../../apps/resp/reply-parser.ts';
 
 const SHOWN_CHARACTERS = 80;
 /**
- * The text of a sentinel reply, which is appended to an answer before parsing. If the answer ends in the middle of a
- * reply, the sentinel does not come out as a reply of its own.
+ * The text of a sentinel reply, which is appended to an answer before parsing. It reveals an answer that ends in the
+ * middle of a reply: the parser then takes the sentinel for the rest of that reply, or fails.
  */
 const END = 'end of the answer';
 

@@ -1,7 +1,8 @@
 /**
- * Checks the history of the bank workload of a stress run (bank.ts). The bank's ledger lists the transfers in the order
- * in which they took effect. Each answer includes the ledger's length in bytes, which places the call in that order.
- * Unlike a general linearizability check, this check therefore need not search for an order. The history is valid if:
+ * Checks the history of the bank workload of a stress run (bank.ts). Each transfer appends its id and a comma to the
+ * bank's ledger, so the ledger lists the transfers in the order in which they took effect. Each answer includes the
+ * ledger's length in bytes, which shows where in that order the call took effect. Unlike a general linearizability
+ * check, this check therefore need not search for an order. The history is valid if:
  * - every acknowledged transfer is in the ledger, and no transfer is there twice;
  * - every answer equals the balances that result from the ledger up to that call;
  * - a call that began after another call had ended also took effect after that call.

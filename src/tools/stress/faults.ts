@@ -156,6 +156,7 @@ export const FAULTS = {
     // The first SIGUSR2 moves the server's clock an hour ahead, and the second moves it back (cluster/clock-jump.ts).
     cluster.process(id).kill('SIGUSR2');
     const time = await hold(random, 500, 2_000);
+    // Check that the timestamps in the log do not follow this one wrong clock.
     await clocks.awaitLog(cluster);
     cluster.process(id).kill('SIGUSR2');
     return `the wall clock of ${id} an hour ahead, for ${time}`;
@@ -183,6 +184,7 @@ export const FAULTS = {
     return `the workers were restarted in turn with release ${release} of an imported file`;
   },
   'lossy-deploy': async (cluster, random) => {
+    // Try to deploy a release with a deliberate bug: its snapshots lose all keys. The leader should refuse it.
     const isRefused = (await rollOut(cluster, newVersion(random), true)) !== null;
     // The leader may refuse to take this snapshot, so the exit code is ignored.
     await scriptorium('snapshot', 'take', '--compact', '--cluster', cluster.clusterFile);

@@ -33,7 +33,10 @@ export interface OwnClusterOptions {
   readonly machine?: UserMachine | null;
   /** All links use TLS. The workload `streams` does not support this. */
   readonly hasCertificates?: boolean;
-  /** Runs three applications that call `startNode`. Their links always use TLS, and `program` is ignored. */
+  /**
+   * If true, the cluster consists of three applications that each embed a node with `startNode`. Their links always use
+   * TLS, and `program` is ignored.
+   */
   readonly isEmbedded?: boolean;
   /** The servers' output is written to the folder `logs` in this directory. */
   readonly directory: string;

@@ -1,8 +1,9 @@
 /**
- * Generates the state machine's code for a stress run, so that faults can deploy new code. The code has three files:
+ * Generates the state machine's code for a stress run, so that the run can deploy new code as one of its faults. The
+ * code has three files:
  * - `base.mjs` exports the real state machine.
- * - `release.mjs` holds the number of the current release. Rewriting this file and restarting the workers is a deploy.
- * - `store-N.mjs` is the module that workers load. It imports both files, and puts SNAPSHOT_MARK before each snapshot.
+ * - `release.mjs` holds the number of the current release. To deploy, rewrite this file and restart the workers.
+ * - `store-N.mjs` is the module that workers load. It imports the other two, and starts snapshots with SNAPSHOT_MARK.
  *
  * A "lossy" release has a deliberate bug: its snapshots hold the initial state. The leader should refuse to deploy it.
  */
@@ -12,8 +13,8 @@ import type { Cluster } from '../cluster/cluster.ts';
 import { until } from '../cluster/until.ts';
 
 /**
- * Each snapshot begins with these bytes, so that a fault can find a snapshot on a scribe's disk and damage it. Scribes
- * also store the generated code. That code contains the bytes only in hex, so that it is not mistaken for a snapshot.
+ * Each snapshot begins with these bytes, so that a fault can search a scribe's disk for a snapshot and damage it. The
+ * generated code is stored on that disk too. It spells the bytes in hex, so that the search does not find the code.
  */
 export const SNAPSHOT_MARK = Buffer.from('a snapshot of the store begins here');
 
@@ -56,14 +57,20 @@ export default stressMachine(library, release.version);
   writeFileSync(join(directory, 'base.mjs'), text);
 }
 
-/** Writes `release.mjs`. The caller chooses the release's `number`, while its `version` rises by one with each call. */
+/**
+ * Writes `release.mjs`. The release's `number` is any number that the caller chooses to identify it. Its `version`
+ * rises by one with each call, and is the version of the typed state machine (see `writeTypedBase`).
+ */
 export function writeRelease(directory: string, number: number, isLossy = false): void {
   const path = join(directory, 'release.mjs');
   const version = 1 + (existsSync(path) ? Number(/"version":(\d+)/.exec(readFileSync(path, 'utf8'))?.[1]) : 0);
   writeFileSync(path, `export const release = ${JSON.stringify({ number, version, isLossy })};\n`);
 }
 
-/** Writes `store-VERSION.mjs` and returns its path. Each version has different text, so workers see it as new code. */
+/**
+ * Writes `store-VERSION.mjs` and returns its path. `version` appears in the file's text, so that workers see each such
+ * file as new code. It is unrelated to the version in `release.mjs`.
+ */
 export function writeMachine(directory: string, version: number): string {
   const path = join(directory, `store-${version}.mjs`);
   writeFileSync(path, moduleText(version));

@@ -1,8 +1,8 @@
 /**
  * Builds the HTML report of a stress run: the verdict, and throughput and latency over time with the faults shaded.
  *
- * A gap is a period without an acknowledged write. Most faults are injected by the run. A fault with the name `outage`
- * is a gap that the run has only observed.
+ * A gap is a period without an acknowledged write. The result's `faults` are normally those that the run has injected.
+ * A run that injects none records gaps there instead, as faults with the name `outage`.
  */
 
 import { formatCount, formatCounted, formatMicros, formatShare, formatSpan } from '../../base/format.ts';
@@ -29,7 +29,7 @@ const faultEventsOf = ({ faults }: StressResult): ChartEvent[] =>
 const gapEventsOf = ({ gaps }: StressResult): ChartEvent[] =>
   gaps.map((gap) => ({ ...gap, label: '', kind: 'bad gap' }));
 
-/** Returns the marks of a latency chart: faults, gaps, and the server events that no injected fault explains. */
+/** Returns what a latency chart highlights: faults, gaps, and the server events that no injected fault explains. */
 function eventsOf(result: StressResult): ChartEvent[] {
   const made = result.faults.filter(({ name }) => name !== 'outage');
   const isExplained = (seconds: number): boolean =>

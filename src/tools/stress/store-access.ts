@@ -72,7 +72,10 @@ export const interpretRead = (action: Action, answer: Uint8Array): CallOutcome =
 export class ClientAccess implements StoreAccess {
   readonly #client: Promise<Caller>;
 
-  /** `through` is a client, or the addresses of workers to connect to. `tls` is the directory of the certificates. */
+  /**
+   * @param through A client, or the addresses of workers to connect to.
+   * @param tls The directory of the certificates, for connecting to those addresses.
+   */
   constructor(through: Promise<Caller> | readonly string[], tls?: string) {
     this.#client = through instanceof Promise ? through : Client.connect({ workers: through, tls });
   }

@@ -43,8 +43,8 @@ export interface Target extends Servers {
   /** The run continues until at least this many faults have occurred. */
   readonly minFaults: number;
   /**
-   * Runs one phase: injects a fault and waits for the recovery. Resolves to the record of the fault, or to null if no
-   * fault was injected, as with some targets.
+   * Runs one phase: injects a fault and waits for the recovery. Resolves to the record of the fault, or to null if the
+   * phase had no fault. Some targets, such as running-cluster.ts, inject no faults themselves.
    *
    * @param served waits until the workloads have made further progress.
    * @param isValid waits for the checks of all earlier phases, and resolves to whether they passed.

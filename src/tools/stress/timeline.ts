@@ -80,7 +80,7 @@ export class Timeline {
   }
 
   /**
-   * Records the longest outage until the promise of `time()` resolves, as a fault named `outage`. Returns that record,
+   * Waits for `time()`, and records the longest outage during that wait as a fault named `outage`. Returns that record,
    * or null if there was no outage. This is for stress runs that inject no faults themselves.
    */
   async watch(time: () => Promise<void>): Promise<FaultRecord | null> {

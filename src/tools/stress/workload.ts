@@ -6,7 +6,7 @@ import type { Call } from './clients.ts';
 import type { Random } from './random.ts';
 import type { Servers, Stats, Target } from './target.ts';
 
-/** Why a run is not valid. */
+/** Why a run is not valid. The verdict is `invalid` if a guarantee was broken, and `unknown` if that is not certain. */
 interface Failure {
   readonly verdict: 'invalid' | 'unknown';
   readonly report: string;

@@ -39,8 +39,8 @@ const minBy = (points: readonly Point[], metric: (point: Point) => number): Poin
 
 /**
  * Chooses the load to recommend. The candidates are the loads that meet the goal and reach 95 % of the best throughput.
- * The candidate with the fewest commands in flight wins. All candidates have about the same throughput, so that one has
- * about the lowest latency (Little's law: latency = commands in flight / throughput).
+ * The candidate with the fewest commands in flight wins, because it has about the lowest latency: by Little's law,
+ * latency = commands in flight / throughput, and all candidates have about the same throughput.
  * Returns null if `points` is empty.
  */
 export function chooseLoad(points: readonly Point[], goal: Goal): LoadChoice | null {

@@ -1,7 +1,9 @@
 /**
- * Builds the table of `scriptorium tune` that compares each server setting with the defaults. `tune` first chooses the
- * best load and reports its throughput, and only later measures the settings. Throughput drifts over time, so the
- * absolute values of the settings could seem to contradict that report. The table therefore shows relative changes.
+ * Builds the table of `scriptorium tune` that compares each server setting with the defaults.
+ *
+ * The table shows relative changes, not absolute values. `tune` first finds the best load and reports its throughput,
+ * and only later measures the settings. Throughput drifts in between, so absolute values in the table could seem to
+ * contradict the throughput that was reported.
  */
 import type { Table } from '../../ops/web/report-page.ts';
 import { settingInWords } from './describe.ts';
@@ -18,8 +20,8 @@ export function settingsTableOf({ settings, abRun }: Pick<TuneReport, 'settings'
   const rows = settings.flatMap(({ setting, point }) => {
     if (setting === null || defaults === undefined) return [];
     const name = settingInWords(setting);
-    // The best of many short measurements was probably helped by luck. So `tune` compares the best setting with the
-    // defaults a second time (`abRun`). For that setting, show the throughput of the second comparison.
+    // Each setting is measured only briefly, so the one that came out best was probably lucky. `tune` therefore
+    // compares that setting with the defaults a second time (`abRun`). Show the throughput from this second comparison.
     const again = abRun !== null && settingInWords(abRun.setting) === name ? abRun.verdict.ratio : null;
     const isSure = again !== null && Number.isFinite(again.max);
     return [

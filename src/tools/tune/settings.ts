@@ -56,13 +56,14 @@ export async function serversOf(contacts: Contacts, mustKeep: boolean) {
   );
   return {
     /**
-     * Applies a setting until its lease ends, in place of any earlier test setting. Null only removes the earlier one.
+     * Applies a setting until its lease ends, in place of any earlier test setting. If `setting` is null, this only
+     * removes the earlier test setting.
      */
     async use(setting: Setting | null): Promise<void> {
       const own = (role: string) => asOptions(setting !== null && ownerOf(setting) === role ? setting : null);
       await allEnded(all.map(({ address, role }) => overrideSettings(address, contacts, own(role), LEASE_MILLIS)));
     },
-    /** Applies a setting without a lease, so that it lasts until a restart. Null removes all such settings. */
+    /** Applies a setting without a lease, so that it lasts until a restart. Null removes all kept settings. */
     async keep(setting: Setting | null): Promise<void> {
       const owners = all.filter(({ role }) => setting === null || role === ownerOf(setting));
       await allEnded(owners.map(({ address }) => keepSettings(address, contacts, asOptions(setting))));

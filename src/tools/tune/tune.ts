@@ -1,14 +1,16 @@
 /**
  * The core of `scriptorium tune`, which finds the best load and the best server settings for the user's hardware. A
- * load is a number of calls in flight and a number of commands per call. The steps are:
+ * load is a number of calls in flight and a number of commands per call. A setting is one value for one option of the
+ * servers. The user may give a goal, which is a limit on the latency. The steps are:
  *
- * 1. Measure a grid of loads, measure the best of them again, and choose one (load-choice.ts).
+ * 1. Measure a grid of loads (the "sweep"), measure the best of them again (the "contenders"), and choose one load
+ *    (load-choice.ts).
  * 2. Near that load, measure each setting of settings.ts.
- * 3. Compare the best setting with the defaults in alternating pairs, and test the difference (statistics.ts).
+ * 3. Measure the best setting and the defaults alternately, and test whether they differ (statistics.ts).
  * 4. If the user asked for it, apply a setting that is clearly better.
  *
- * Each candidate (a load or a setting) is measured in many short periods, called windows. In each round, every
- * candidate gets one window, so that a disturbance affects all of them alike. describe.ts and page.ts present the
+ * Each candidate (a load or a setting) is measured in many short periods, called windows. The candidates take turns in
+ * rounds of one window each, so that a disturbance affects all of them alike. describe.ts and page.ts present the
  * report.
  */
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -83,7 +85,8 @@ interface Verdict {
   /**
    * How the defaults compare with the setting:
    * - `behind`: the defaults are clearly worse. The setting raises the throughput by more than 5 %.
-   * - `level`: the setting's median gain is at most 5 %, and with 95 % confidence its true gain is at most 10 %.
+   * - `level`: the setting's median gain is at most 5 %, and with 95 % confidence its true gain is at most 10 %. A
+   *   report also says `level` if the setting is clearly faster, but misses a latency goal that the defaults meet.
    * - `unsure`: the measurements vary too much to decide.
    */
   readonly kind: 'behind' | 'level' | 'unsure';
@@ -147,16 +150,16 @@ export interface TuneReport extends Pick<Tunable, 'workload' | 'isRunning'> {
 }
 
 /**
- * When each part of the tuning ends, as a share of the total duration. The sweep measures the grid of loads. The
- * contenders are the loads near the best, which are measured again.
+ * When each part of the tuning ends, as a share of the total duration. The comparison of the best setting with the
+ * defaults takes the remaining time.
  */
 const WARMUP_UNTIL = 0.08;
 const SWEEP_UNTIL = 0.35;
 const CONTENDERS_UNTIL = 0.5;
 const SETTINGS_UNTIL = 0.68;
-/** The final measurement before a setting is applied extends the total duration by this share. */
+/** The final measurement before a setting is applied comes on top of the total duration, and takes this share of it. */
 const APPLY_PART = 0.2;
-/** A confidence interval needs this many pairs of windows, so they are measured even if time has run out. */
+/** A 95 % confidence interval needs this many pairs of windows, so that many are measured even if time has run out. */
 const MIN_PAIRS = 6;
 
 /** The bounds of a window's length. Within them, windows are shortened so that at least MIN_ROUNDS rounds fit. */
@@ -164,8 +167,8 @@ const LONGEST_WINDOW_SECONDS = 0.6;
 const SHORTEST_WINDOW_SECONDS = 0.02;
 const MIN_ROUNDS = 3;
 /**
- * A window lasts at least as long as this many consecutive calls take. On a slow network, a shorter window could end
- * before any answer arrives.
+ * A window lasts at least this many times the latency of a call. On a slow network, a shorter window could end before
+ * any answer arrives.
  */
 const CALLS_IN_WINDOW = 4;
 /** The length of the unmeasured warm-up before each window, as a share of the window. */
@@ -221,7 +224,7 @@ class Series {
     return this.#windows.map(({ recorded }) => (failedCalls(recorded) === 0 ? recorded.throughput : 0));
   }
 
-  /** The load's median throughput and latencies, over the windows in `#counting`. Null if there is no such window. */
+  /** The median throughput and latencies of the least disturbed windows (`#counting`). Null if there are none. */
   get point(): Point | null {
     const counting = this.#counting;
     if (counting.length === 0) return null;
@@ -305,8 +308,9 @@ export class Tuning {
     if (choice === null && this.#failed.signal.aborted) throw this.#failed.signal.reason;
     if (choice === null)
       throw new ScriptoriumError('ABORTED', 'the tuning ended before anything was measured, so there is no report');
-    // The chosen load has just enough calls in flight to saturate the defaults, so a better setting could not show its
-    // gain there. Compare the settings with twice as many calls, if that load still meets the goal.
+    // The chosen load has just enough calls in flight to saturate the servers with their default settings. A better
+    // setting could not show its gain at that load. So compare the settings with twice as many calls in flight, if that
+    // load still meets the goal.
     const twice = points.find((it) => isSameLoad(it, { ...choice.point, outstanding: 2 * choice.point.outstanding }));
     const tried = twice !== undefined && keeps(goal, twice.latencyMicros) ? twice : choice.point;
     this.#fitWindowTo(tried.latencyMicros.p50);
@@ -339,8 +343,8 @@ export class Tuning {
 
   /**
    * Measures a setting against the defaults once more, and applies it unless it is worse. Returns null if the option
-   * `keep` is absent. Until `keep` is called, the servers use the setting only for LEASE_MILLIS at a time, so they
-   * return to their previous values if this process dies.
+   * `keep` is absent. During the measurement, the servers revert the setting after LEASE_MILLIS unless it is sent
+   * again, so they return to their previous values if this process dies. Only `keep` makes the setting last.
    */
   async apply(load: Load, setting: Setting): Promise<Applied | null> {
     const { keep, onProgress } = this.#options;
@@ -354,8 +358,8 @@ export class Tuning {
   }
 
   /**
-   * Sets the minimum length of a window to the time of CALLS_IN_WINDOW calls of `callMicros` each. The servers revert a
-   * setting after LEASE_MILLIS, which must not happen during a window, so the minimum is capped at half of that time.
+   * Sets the minimum length of a window to CALLS_IN_WINDOW times `callMicros`, the latency of a call. The minimum is
+   * capped at half of LEASE_MILLIS. The servers revert a setting after LEASE_MILLIS, and must not do so in a window.
    */
   #fitWindowTo(callMicros: number): void {
     const seconds = Math.min((CALLS_IN_WINDOW * callMicros) / 1e6, LEASE_MILLIS / 2000);
@@ -427,8 +431,10 @@ export class Tuning {
   }
 
   /**
-   * Measures the series in rounds, until the share `untilPart` of the total duration has passed and `minRounds` rounds
-   * are done. The order is reversed in every other round. A series is skipped while `worthwhile` returns false for it.
+   * Measures `all` in rounds of one window for each series. The order is reversed in every other round.
+   * @param untilPart - When to stop, as a share of the tuning's total duration.
+   * @param worthwhile - A series is skipped while this returns false for it.
+   * @param minRounds - This many rounds are completed even if time has run out.
    */
   async #takeTurns(
     all: readonly Series[],

@@ -8,7 +8,7 @@
  *   56 section: exactly `count` entries, encoded as in entries.ts
  *
  * Two kinds of batches have a special section. A no-op batch stores a single entry, but occupies `count` indexes of the
- * log. A bulk batch holds an out-of-line value or the plan of a data blob, in the format of bulk.ts.
+ * log. A bulk batch holds part of an out-of-line value, or the plan of a data blob, in the format of bulk.ts.
  */
 
 import { crc32c } from '../../base/addon/addon.ts';
@@ -54,7 +54,7 @@ export const BATCH_HEADER_BYTES = 56;
 /** Bytes that an EntryWriter must leave free in front of its entries for `encodeBatchInPlace`. */
 export const BATCH_HEADROOM_BYTES = FRAME_HEADROOM_BYTES + BATCH_HEADER_BYTES;
 export const MAX_SECTION_BYTES = MAX_BATCH_BYTES - BATCH_HEADER_BYTES;
-/** The size of a stub, which is a bulk batch without its content (bulk.ts). The content begins at this offset. */
+/** The size of a stub, which is a bulk batch without its content (bulk.ts). Any content begins at this offset. */
 export const STUB_BYTES = BATCH_HEADER_BYTES + BULK_HEAD_BYTES;
 /** Bytes that must be free in front of the content for `encodeBulkInPlace`. */
 export const BULK_HEADROOM_BYTES = FRAME_HEADROOM_BYTES + STUB_BYTES;
@@ -362,9 +362,10 @@ export function checkAdjacent(prev: EntryId | null, batches: readonly Batch[]): 
 /**
  * Returns `batch` shortened to end at `index`, which must not be below its first index.
  *
- * One call of a client may span several entries, and its session header says how many. If the cut falls inside a call,
- * the entries before the cut stay, and that count is reduced. The call need not be kept or dropped as a whole: its
- * commands may come from unrelated callers, and dropping it would lose commands up to `index`.
+ * One call of a client may span several entries, and its session header holds their number. If the cut falls inside a
+ * call, the call keeps its entries up to `index`, and the number in its session header is reduced. Splitting a call is
+ * allowed, because it is no transaction: its commands may come from unrelated callers. Dropping the whole call would
+ * lose commands that are at or before `index`.
  */
 export function cutBatch(batch: Batch, index: Index): Batch {
   if (lastIndex(batch) <= index) return batch;

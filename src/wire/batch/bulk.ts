@@ -8,7 +8,8 @@
  *
  * - `outOfLineValue`: the content is a piece, which is a run of 4 KiB blocks and their checksums. The place says where
  *   the blocks belong, and in which data blob. Each checksum is XORed with a salt that depends on where its block
- *   belongs (`toggleSalt` in blob.ts). A batch with the data blob id 0 and no content closes the open data blob.
+ *   belongs (`toggleSalt` in blob.ts). As a special case, a batch with the data blob id 0 and no content closes the
+ *   data blob that currently receives out-of-line values.
  * - `plan`: the content is a plan (data-blob-plan.ts). The place has the data blob's id and the plan's length.
  */
 import { crc32c } from '../../base/addon/addon.ts';
@@ -29,7 +30,7 @@ export const BULK_HEAD_BYTES = CHECKSUM_OFFSET + 4;
  */
 export const OUT_OF_LINE_PIECE_BYTES = 255 * BLOB_BLOCK_BYTES;
 
-/** The out-of-line value of a command, as encoded pieces of OUT_OF_LINE_PIECE_BYTES. */
+/** The out-of-line value of a command. Each encoded piece but the last holds OUT_OF_LINE_PIECE_BYTES of the value. */
 export interface OutOfLineValue {
   readonly length: number;
   readonly pieces: readonly Uint8Array[];

@@ -24,8 +24,10 @@ export function checkEncodedSize(records: Uint8Array, maxBytes: number): void {
 
 /**
  * Counts the records in the buffer. Throws BAD_OPTION if their lengths do not add up to the buffer's length, and
- * TOO_LARGE for a record above 1 MiB. Also throws BAD_OPTION for an empty record. Otherwise, if a user passed a partly
- * filled buffer by mistake, the zeros at its end would be appended as empty records.
+ * TOO_LARGE for a record above 1 MiB.
+ *
+ * An empty record is also refused with BAD_OPTION. This catches a buffer that is only partly filled: the zeros at its
+ * end would look like empty records.
  */
 export function countEncoded(records: Uint8Array): number {
   let count = 0;

@@ -12,7 +12,7 @@ const TWO_32 = 2 ** 32;
 export interface SessionHeader {
   /** Log index of the entry that opened the session, or 0 if this entry opens a new session. */
   readonly session: number;
-  /** A random number chosen by the client. It tells apart sessions of two clusters that have the same `session`. */
+  /** A random number chosen by the client. Two clusters may give out the same `session`; the key tells them apart. */
   readonly key: number;
   /** Number of the call in its session, at least 1. */
   readonly sequence: number;
@@ -30,7 +30,7 @@ export function writeSessionHeader(bytes: Buffer, offset: number, header: Sessio
   bytes.writeUInt32LE(header.count, offset + 20);
 }
 
-/** Decodes the session header at `offset`, which must be complete and valid. */
+/** Decodes the session header at `offset`. The caller must have checked that the header is complete and valid. */
 export function readSessionHeader(bytes: Uint8Array, offset: number): SessionHeader {
   const sequence = u48At(bytes, offset + 10);
   return {

@@ -190,8 +190,9 @@ export class ConsumerGroup<Value = Uint8Array> {
 
   /**
    * Resolves with the oldest records that no consumer holds, as soon as there is one, or with an empty list after
-   * `waitMillis`. Each returned record counts as delivered. A record that has missed a deadline before is returned
-   * alone. If the call rejects, any records that it has taken become available again, after `ackMillis` at the latest.
+   * `waitMillis`. Each returned record counts as delivered. If an earlier delivery of a record has missed its deadline,
+   * that record is returned alone. If the call rejects, any records that it has taken become available again, after
+   * `ackMillis` at the latest.
    * @example const messages = await group.receive({ max: 10, waitMillis: 20_000 });
    * @throws RANGE_GONE if unhandled records were trimmed (see `skipTrimmed`); LOG_CLOSED if no record will ever come;
    * GROUP_GONE, FULL, BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND,

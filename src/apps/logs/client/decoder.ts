@@ -8,7 +8,7 @@ export type Decoder<Value> = (bytes: Uint8Array) => Value;
  * What `read` and `follow` yield: a record, with its `value` if the log has a decoder.
  */
 export type RecordOf<Value> = LogRecord &
-  // This condition is true only if `Value` is `any`, which the next condition would mistake for bytes.
+  // `0 extends 1 & Value` holds only if `Value` is `any`. Without this case, `any` would count as a Uint8Array below.
   (0 extends 1 & Value
     ? { readonly value: Value }
     : [Value] extends [Uint8Array]

@@ -86,7 +86,7 @@ export async function* pagesOfLog(
   const fetchPage = pages.forReader((query) => reads.ask(query, signal), signal);
   const after = (page: Page): Promise<Page> =>
     page.end < page.nextIndex ? fetchPage(position.query()) : reads.next(poll, signal);
-  // The first read does not wait for records. It tells `position` the log's id and the index at which reading starts.
+  // The first read does not wait for records, so that `position` learns the log's id and the starting index at once.
   // Later pages are checked against both, so that a trim or a deletion during a wait does not go unnoticed.
   for (let page = await pageAt(reads, position, signal); ; page = await after(page)) {
     position.pass(page);

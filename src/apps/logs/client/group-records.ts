@@ -14,8 +14,8 @@ type Ask = (query: Uint8Array) => Promise<Uint8Array>;
 const MAX_LETTERS_IN_PAGE = 1000;
 
 /**
- * Reads the `wanted` records, each from `log` or from its dead letter. The `Offer`, which is a worker's answer that the
- * group has records to reserve, supplies the id of `log` and names the dead-letter log.
+ * Reads the `wanted` records, each from `log` or from its dead letter. An `Offer` is what a worker tells a consumer
+ * when the group has records to reserve. Here it supplies the id of `log`, and the name and id of the dead-letter log.
  *
  * Records that were trimmed or deleted since that offer are left out. They are not lost silently: they stay pending in
  * the group, and its next offer reports them as trimmed.
@@ -30,7 +30,8 @@ export async function readLocated(
   const inLetters = wanted.map(({ letter }) => letter).filter((letter) => letter !== 0);
   const records = await readIndexes(ask, log, logId, inLog);
   if (inLetters.length === 0) return records;
-  // A letter's record needs the `logId` that belongs to its index in `log`. Any page of `log` has the lineage for that.
+  // A record's `logId` is the id of the epoch of `log` in which the record was appended (format/epochs.ts). A dead
+  // letter does not store that id, so look it up in the list of epochs that comes with every page of `log`.
   const lineage = await pageAt(ask, log, 0, 1);
   for (const record of await readIndexes(ask, letters.log, letters.logId, inLetters)) {
     const { index, bytes } = parseDeadLetter(record.bytes);

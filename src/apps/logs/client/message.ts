@@ -28,7 +28,8 @@ const checkReleaseOptions = optionsCheck<ReleaseOptions>({ delayMillis: DELAY_MI
 
 /**
  * A record that a consumer has received. The delivery becomes stale once the record is acknowledged, released,
- * delivered again or moved to the dead-letter log. The methods then resolve with false, and change nothing.
+ * delivered again or moved to the dead-letter log. On a stale delivery, `ack`, `extend` and `release` change nothing
+ * and resolve with false.
  */
 export class Message<Value = Uint8Array> implements LogRecord {
   readonly logId: number;
@@ -96,7 +97,8 @@ export class Message<Value = Uint8Array> implements LogRecord {
   }
 
   /**
-   * Gives the record back to the group, to be delivered again. Until that delivery, the record counts as pending.
+   * Gives the record back to the group, to be delivered again. While it waits, the record still counts towards the
+   * group's `maxPending`.
    * @example await message.release({ delayMillis: 1000 * message.deliveries });
    * @throws GROUP_GONE, BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND,
    * DEADLINE_EXCEEDED, CLOSED.

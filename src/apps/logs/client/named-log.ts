@@ -44,9 +44,9 @@ export interface FenceOptions {
    */
   readonly fence?: number;
   /**
-   * The last record that the caller has seen. Its `log` field names the record's log, and defaults to this log.
-   * If a restore has lost that record, or its log was deleted, the indexes that the caller knows may now belong to
-   * other records. The change is then rejected with LOG_DELETED. It is accepted if the record was merely trimmed.
+   * The last record that the caller has seen. The change is rejected with LOG_DELETED if a restore has lost that
+   * record or its log was deleted, because the indexes that the caller knows may then belong to other records. A record
+   * that was merely trimmed is accepted. For a record of another log, name that log in the field `log`.
    */
   readonly basedOn?: RecordPlace | RecordId;
 }
@@ -60,8 +60,8 @@ export interface AppendOptions extends FenceOptions {
    */
   readonly at?: number;
   /**
-   * A cursor to set atomically with the append. The call rejects with CURSOR_MOVED unless the stored cursor is at
-   * `cursor.from`. If `cursor.from` is left out, the call rejects unless the new position is after the stored one.
+   * A cursor to set atomically with the append. If `cursor.from` is given, the stored cursor must be at that position.
+   * Without it, the new position must be after the stored one. Otherwise the call rejects with CURSOR_MOVED.
    */
   readonly cursor?: CursorMove;
 }
@@ -172,7 +172,9 @@ export class NamedLog<Value = Uint8Array> {
   appendBatch(records: readonly Uint8Array[], options?: AppendOptions): Promise<number> {
     try {
       if (!Array.isArray(records)) throw badOption('a batch must be an array of records');
-      return this.#append([...records], options); // Copy the array: `every` skips holes, and the caller may change it.
+      // Copy the array, since the caller may change it. The copy also turns the holes of a sparse array into
+      // `undefined`, so that the check in `#append` does not skip them.
+      return this.#append([...records], options);
     } catch (error) {
       return Promise.reject(error);
     }

@@ -73,8 +73,8 @@ export class NamedLogs {
 
   /**
    * Returns the log called `name`, without contacting the cluster. The name must be 1 to 200 ASCII characters without
-   * spaces. A log exists as soon as something is written to it. If `decode` is given, it computes the field `value` of
-   * the log's records and messages from their bytes.
+   * spaces. A log exists as soon as something is written to it. If `decode` is given, it turns a record's bytes into
+   * the field `value`, both for readers and in the messages of consumer groups.
    * @example const orders = logs.log('orders');
    * @throws BAD_OPTION.
    */

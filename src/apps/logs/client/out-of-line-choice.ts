@@ -7,7 +7,8 @@
  *
  * Large appends (16 KiB or more) always go out of line. Medium appends (2 to 16 KiB) go out of line only if the client
  * is busy and scatters them over many logs. In that case the tails would gain nothing: a flush would find only one
- * append in each tail, and so would make one extent per append anyway.
+ * append in each tail, and so would make one extent per append anyway. A log that gets several medium appends in a
+ * short time (one window, see WINDOW_BYTES) is an exception: only the first of them goes out of line.
  */
 import { MIN_OUT_OF_LINE_BYTES } from '../format/out-of-line.ts';
 

@@ -35,8 +35,8 @@ import {
 import { joined } from '../format/records.ts';
 
 /**
- * A reader's pages start small. Their size doubles whenever the reader asks for the next page within this time after it
- * asked for the previous page. Otherwise the size is reset. This applies only to pages that are read from the scribes.
+ * Pages that are read from the scribes grow while their reader is quick. If the reader asks for a page within this time
+ * after it asked for the previous one, the page size doubles. Otherwise the size goes back to PAGE_BYTES.
  */
 const QUICK_MILLIS = 100;
 /**
@@ -135,9 +135,10 @@ export async function readPage(ask: Ask, query: ReadQuery): Promise<Page> {
 }
 
 /**
- * Builds a page from the bytes that the scribes have returned. Throws CORRUPT if the bytes do not match the extents.
- * @param ranges The bytes of the extents, in order. An extent normally has one element. The extent of a long record has
- * one element per part. An extent whose records the worker has already sent has none.
+ * Builds a page from the bytes that the scribes have returned. The page's extents (runs of consecutive records in a
+ * data blob) say which records these bytes hold. Throws CORRUPT if the bytes do not match the extents.
+ * @param ranges The bytes of the extents, in order, normally in one array element per extent. A long record takes one
+ * element per part. An extent whose records the worker has already sent takes no element.
  */
 function assemble({ extents, head, tail }: ReadTokenPage, ranges: Uint8Array[], limit: number): Page {
   const { start, ...log } = decodePageHead(head);

@@ -35,9 +35,9 @@ export class Position {
   /** Index of the next record to read. 0 means the oldest record that the log has. */
   from: number;
   /**
-   * The `logId` of the record before `from`. It changes if the log is deleted or if a restore loses that record, so it
-   * shows whether the log still has the history that was read (../format/epochs.ts). It is 0 until a page has shown
-   * that the log exists.
+   * The `logId` of the last record read, the one before `from`; 0 until a page has shown that the log exists. If the
+   * log is deleted, or a restore loses that record, later pages give a different `logId` for that index. This is how
+   * the reader notices that the log no longer has the history that it has read (../format/epochs.ts).
    */
   id: number;
   /** Records older than this time are skipped. 0 turns this filter off. */

@@ -1,7 +1,9 @@
 /**
- * A reservation is a consumer's claim on one record of a consumer group. While the record is reserved, no other
- * consumer gets it. Reserving a record does not count as a delivery towards the group's limit `maxDeliveries`. The
- * delivery is counted by `deliver`, which the consumer calls right before it passes the record to the user's handler.
+ * A reservation is a consumer's claim on one record of a named log. While the record is reserved, no other consumer of
+ * its group gets it. The claim ends at a deadline, `ackMillis` later, unless the consumer renews it.
+ *
+ * Reserving a record does not count as a delivery towards the group's limit `maxDeliveries`. The delivery is counted by
+ * `deliver`, which the consumer calls right before it passes the record to the user's handler.
  */
 
 import { pause, systemClock } from '../../../base/clock.ts';
@@ -21,7 +23,7 @@ const LONGEST_RETRY_MILLIS = 1000;
 const RENEWALS_PER_DEADLINE = 3;
 
 export class Reservation {
-  /** True if an earlier consumer stopped responding while it had this record. The record may have crashed it. */
+  /** True if an earlier consumer fell silent while it had this record, so the record may have crashed that consumer. */
   readonly isSuspect: boolean;
   readonly ackMillis: number;
   /** Sends an operation on this record. Resolves with false if this consumer no longer holds the record. */
@@ -45,7 +47,7 @@ export class Reservation {
     const askedAt = systemClock.now();
     this.#mayBeCounted = true;
     if (!(await this.#ask(isShared ? GROUP_OPERATION.deliverShared : GROUP_OPERATION.deliver))) return false;
-    // If the answer was slow, as during a failover, much of the time until the deadline may be gone. Renew it then.
+    // If the answer was slow, as during a failover, the deadline may already be near. In that case, renew it.
     return systemClock.now() - askedAt < this.ackMillis / 2 || (await this.#ask(GROUP_OPERATION.renew));
   }
 
@@ -59,9 +61,10 @@ export class Reservation {
   }
 
   /**
-   * Gives back a record that was never passed to a handler. Normally one attempt is enough: if it fails, the record
-   * still becomes available again at its deadline. But if `deliver` was called, the request must also undo the counted
-   * delivery, so it is retried for up to `ackMillis`. Never rejects.
+   * Gives back a record that was never passed to a handler. Never rejects.
+   *
+   * Normally this makes only one attempt, because the record becomes available again at its deadline anyway. But if
+   * `deliver` was called, the request must also undo the counted delivery, so it is retried for up to `ackMillis`.
    */
   async cancel(): Promise<void> {
     const end = systemClock.now() + this.ackMillis;

@@ -77,7 +77,7 @@ const pool = new BufferPool(8 * MAX_ENTRY_BYTES);
 const MAX_COMMAND_BYTES = 1_040_000;
 /**
  * In an out-of-line append, the operation holds a description of its records instead of the records themselves. This is
- * the size of that description, for up to 1 MiB of records.
+ * the size in bytes of that description, if the records have at most 1 MiB together.
  */
 const OUT_OF_LINE_RECORDS_BYTES = 14;
 /** `#plainLogs` is cleared when it reaches this size. */
@@ -91,12 +91,13 @@ function writerFor(expectedBytes: number): Pooled {
 export class Sender {
   readonly #service: LogService;
   readonly #appendOptions: ProposeOptions;
-  /** Options for all operations except appends. The leader must accept them even if its memory is full. */
+  /** Options for all operations except appends. These may remove data, so a leader with full memory must take them. */
   readonly #otherOptions: ProposeOptions;
   /**
-   * A JSON stream is a log that accepts only JSON records. The state machine cannot check the records in an out-of-line
-   * value, so the sender checks them and puts the result into the operation. That check is costly, and the sender skips
-   * it for the logs in this set. They are the logs that the state machine has reported not to be JSON streams.
+   * The logs that the state machine has reported not to be JSON streams, which are logs that accept only JSON records.
+   *
+   * The state machine cannot see the records in an out-of-line value. So the sender checks whether they are JSON, and
+   * puts the result into the operation. That check is costly, and the sender skips it for the logs in this set.
    */
   readonly #plainLogs = new Set<string>();
   /** Size of the previous command, used as the estimate for the next buffer. */

@@ -113,9 +113,9 @@ export class WorkLoop<Value> {
 
   /** Handles a suspect, after all running handlers of this loop have finished. */
   async #runAlone(taken: Taken<Value>): Promise<void> {
-    // The reservation can be lost during the wait. After an outage, the record's earlier consumer is often still alive,
-    // and takes the record back by renewing the deadline. There is then nothing left to wait for. That earlier consumer
-    // may even be one of the handlers that this loop is waiting for.
+    // Stop waiting if the reservation is lost. This happens after an outage: the record's earlier consumer is often
+    // still alive, and takes the record back by renewing the deadline. That earlier consumer may even be one of the
+    // running handlers of this loop.
     let isLost = false;
     const endKeepAlive = taken.reservation.keepAlive(() => {
       isLost = true;

@@ -2,8 +2,8 @@
  * The format of a dead letter: a record that a consumer group has given up on, as stored in the dead-letter log.
  *
  * Normally a dead letter is one line of JSON that says where the record came from, followed by the original bytes. If
- * the dead-letter log is a JSON stream, each of its records must be one JSON value. The original then goes inside the
- * object, as its last member: `json` if the original is JSON, and otherwise `base64`.
+ * the dead-letter log is a JSON stream, each of its records must be one JSON value. The original record then becomes
+ * the last member of that JSON object. The member is named `json` if the original is JSON, and otherwise `base64`.
  */
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { isJson } from './json.ts';

@@ -1,9 +1,9 @@
 /**
  * Answers to a read of a named log whose records have been flushed to data blobs. Normally a read is answered with a
  * page: a head that describes the log, followed by records (see queries.ts). But the state machine cannot read data
- * blobs, so it answers with a `FlushedPage`, which lists the extents that hold the records:
+ * blobs, so it answers with a `FlushedPage`, which lists the extents that hold the records. Its layout is:
  *
- *   MARK, the extents, u32 length of the head, the head, and any records of the log's tail that may fit into the page
+ *   MARK (eight bytes 0xff), the extents, u32 length of the head, the head, records from the log's tail (if any)
  *
  * The worker then does one of two things. Either it fetches the extents and builds the page, or it sends the client a
  * `ReadTokenPage`, which is a `FlushedPage` with read tokens after the MARK. With the tokens, the client fetches the
@@ -17,11 +17,14 @@ import * as codec from '../../../wire/codec.ts';
 import { fillInTimes, lengthOf, recordTime } from './records.ts';
 import { EXTENTS, type Extent } from './tiers.ts';
 
-/** A page ends with the record that brings it to this size. With a last record of 2 MiB (PART_BYTES), it has 3 MiB. */
+/**
+ * The target size of a page. A page ends with the first record that makes it reach this size. That record may have up
+ * to 2 MiB (PART_BYTES), so a page may have up to 3 MiB.
+ */
 export const PAGE_BYTES = 1024 * 1024;
 /**
- * The most bytes for which a reader requests read tokens at a time. A reader starts with PAGE_BYTES, and doubles that
- * amount for as long as its reads follow each other quickly.
+ * The most bytes of records that a reader asks the read tokens of one answer to cover. A reader first asks for
+ * PAGE_BYTES, and doubles the amount with each read that follows the previous one quickly.
  */
 export const MAX_READ_TOKEN_PAGE_BYTES = 4 * PAGE_BYTES;
 /** A record above this size is "long". It is never put into a page, but fetched in parts of this size. */
@@ -33,7 +36,10 @@ const MARK = new Uint8Array(8).fill(0xff);
 export interface FlushedPage {
   /** The extents for this page, followed by some more for reading ahead. */
   readonly extents: readonly Extent[];
-  /** The head of the page. Its last field is a u64 index, before which the reader wants no record. */
+  /**
+   * The head of the page. Its last field, the index of the page's first record, is only a lower bound here: a read
+   * that starts at a given time may skip further records.
+   */
   readonly head: Uint8Array;
   /** The in-memory records that follow the last extent. Empty if the page will end before them. */
   readonly tail: Uint8Array;
@@ -64,8 +70,8 @@ export function decodeFlushedPage(answer: Uint8Array): FlushedPage | null {
 const { bytes, list, rest, struct, u8, u32 } = codec;
 
 /**
- * The read tokens cover the bytes of the listed extents, in order. They leave out any extent that is not in a data blob
- * yet, because such an extent carries its bytes in its field `records`.
+ * The read tokens cover the bytes of the listed extents, in order. An extent that is still in memory (see IN_MEMORY in
+ * tiers.ts) needs no token, because its bytes are in its own field `records`.
  */
 const READ_TOKEN_PAGE = struct({ readTokens: list(u8, bytes(u32)), extents: EXTENTS, head: bytes(u32), tail: rest });
 export type ReadTokenPage = codec.ValueOf<typeof READ_TOKEN_PAGE>;
@@ -82,8 +88,8 @@ export const decodeReadTokenPage = (answer: Uint8Array): ReadTokenPage | null =>
   namesExtents(answer) ? READ_TOKEN_PAGE.decode(answer.subarray(MARK.length)) : null;
 
 /**
- * Returns the `extent.count` records at the start of `bytes`, with their times filled in. Throws CORRUPT if the bytes
- * do not match the extent.
+ * Returns the `extent.count` records at the start of `bytes`. Records that were stored without a time get their time
+ * filled in (see records.ts). Throws CORRUPT if the bytes do not match the extent.
  */
 export function recordsOf(extent: Extent, bytes: Uint8Array): Uint8Array {
   const length = lengthOf(bytes, extent.count);

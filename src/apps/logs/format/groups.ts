@@ -54,6 +54,7 @@ export const FROM_END = Number.MAX_SAFE_INTEGER;
 
 /** The size in bytes of a `deadLetter` operation, not counting the log's name and the record. */
 const DEAD_LETTER_BYTES = 22;
+/** The length that is encoded for a record that does not fit into a `deadLetter` operation. */
 const TOO_LONG = 2 ** 32 - 1;
 
 const SETTINGS = struct({
@@ -110,8 +111,11 @@ const OPERATIONS = {
   /** Skips records that were trimmed before the group handled them. Answers with their number. */
   [GROUP_OPERATION.skipTrimmed]: struct(BY_ID),
   /**
-   * Returns the record `index` to the group. Its dead letter has the index `letter` in the log with the id `logId`.
-   * `after` is the index of the group's previous dead letter, or 0. It ensures that letters are sent back in order.
+   * Returns the record `index` to the group for another delivery. The record's dead letter is at the index `letter` of
+   * the dead-letter log `logId`.
+   *
+   * Letters must be sent back in order. For this check, `after` is the index of the group's letter before `letter`, or
+   * 0 if there is none. The answer is `later` until that earlier letter has been sent back.
    */
   [GROUP_OPERATION.sendBack]: struct({ ...BY_ID, logId: u64, after: u64, letter: u64, index: u64 }),
 };
@@ -192,7 +196,8 @@ export const GROUP_LETTERS = trailing(struct({ id: u64, letters: DEAD_LETTER_RAN
 
 /**
  * Where the bytes of the record `index` are. If `letter` is 0, they are in the group's log. Otherwise they are in the
- * dead-letter log, at the index `letter`.
+ * dead-letter log, at the index `letter`. That applies to a record that was sent back and that the group's log has
+ * already trimmed.
  */
 const LOCATED = { index: u64, letter: u64 };
 export type Located = codec.StructOf<typeof LOCATED>;
@@ -210,7 +215,10 @@ export const OFFER = trailing(
      * reserved. `skipTrimmed` ends that.
      */
     trimmed: u64,
-    /** Running total of the records that consumers have reserved, or have tried to move to the dead-letter log. */
+    /**
+     * Running total of the records that consumers have reserved, or have tried to move to the dead-letter log. A rise
+     * shows the worker that consumers are acting on its offers.
+     */
     taken: u64,
     /** The time at which the next deadline or delay of a pending record ends; 0 if there is none. */
     dueMillis: u64,
@@ -230,7 +238,7 @@ export const RESERVED = repeated(
 );
 export type Reserved = codec.ValueOf<typeof RESERVED>[number];
 
-/** Asks for the groups of a log. The answer is NAMES. */
+/** Asks for the names of the groups of a log. The answer is encoded as `NAMES` (names.ts). */
 export const GROUP_NAMES_QUERY = tagged(GROUP_QUERY.names, NAME_FIELD);
 
 /** The state of a consumer group. */

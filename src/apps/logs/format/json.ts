@@ -25,7 +25,10 @@ const ZERO = 0x30;
 const WORDS = ['true', 'false', 'null'].map((word) => Buffer.from(word));
 const ESCAPED = new Set(Buffer.from('"\\/bfnrt'));
 const HEX_DIGITS = new Set(Buffer.from('0123456789abcdefABCDEF'));
-/** A position beyond the end of any text. Scanning on from here fails too, so callers need not check each step. */
+/**
+ * A position beyond the end of any text. A scan that starts at this position fails too, so callers need not check the
+ * result of each step.
+ */
 const INVALID = 2 ** 29;
 /** The initial stack of `isJson`, shared by all calls. Only JSON with more than 256 levels needs an allocation. */
 const SHALLOW = new Uint8Array(256);

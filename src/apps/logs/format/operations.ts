@@ -10,8 +10,8 @@
  *   delete          log name, u64 fence
  *   truncatePrefix  log name, u64 fence, u64 index
  *   setCursor       log name, u64 fence, cursor
- *   basedOn         a RECORD_ID, which is a precondition of the operation that follows
- *   releaseHold     no fields
+ *   basedOn         log name, u64 logId, u64 index: a precondition of the next operation (see `Fenced.basedOn`)
+ *   releaseHold     no fields; ends the hold of a restored cluster, during which nothing expires
  *
  * A cursor is a name and a `u64 position`. The interfaces `Fenced`, `Append` and `CursorMove` below explain `fence`,
  * `at` and `from`. An omitted number is written as 0, and an omitted cursor is written with an empty name.
@@ -64,7 +64,7 @@ export const STATUS = {
   baseGone: 6,
   /** The log holds the events of a typed state machine, and only that machine may write to it. */
   owned: 7,
-  /** A consumer group keeps its dead letters in the log. */
+  /** The log is the dead-letter log of a consumer group, and accepts no other records. */
   onlyDeadLetters: 8,
 } as const;
 
@@ -86,7 +86,7 @@ export interface Cursor {
 export interface CursorMove extends Cursor {
   /**
    * The position that the cursor must have before the append; 0 if the cursor must not exist.
-   * @defaultValue any position before `position`
+   * @defaultValue any position lower than the new `position`
    */
   readonly from?: number;
 }
@@ -95,8 +95,8 @@ export interface CursorMove extends Cursor {
 export interface Fenced {
   readonly log: string;
   /**
-   * The writer's fencing token, which `acquire` has returned. The operation is refused if the log has another fence by
-   * now. With 0, it is refused if any writer has acquired the log.
+   * The writer's fencing token, which `acquire` has returned. The operation is refused if the log's fence has changed
+   * since, as when another writer has acquired the log. With 0, it is refused if any writer has acquired the log.
    */
   readonly fence: number;
   /** A precondition: this record must be part of its log's history. A record that was trimmed still counts. */
@@ -130,9 +130,8 @@ export interface Answer {
    */
   readonly value: number;
   /**
-   * Up to 255 further numbers, whose meaning depends on the operation. For example, the answer to an append has the
-   * detail 1 if the client has checked that its out-of-line records are JSON, although the log does not require JSON.
-   * The client then skips that check in future.
+   * Up to 255 further numbers, whose meaning depends on the operation. For example, `[1]` in the answer to an append
+   * tells the client that the log is not a JSON stream, so it can stop checking that its out-of-line records are JSON.
    *
    * All answers of one command together must fit in MAX_KEPT_ANSWER_BYTES, or the client's session cannot store them
    * for a retry.

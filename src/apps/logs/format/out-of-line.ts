@@ -6,8 +6,8 @@
  *   records.ts, with each timestamp set to 0. The operation has OUT_OF_LINE in place of the count, and then an
  *   `OutOfLineRecords`.
  *
- * Out-of-line records are divided into runs of consecutive records, so that their size is bounded (MAX_RUN_BYTES). The
- * state machine turns the runs into extents.
+ * The out-of-line records of an append are divided into "runs" of consecutive records. The state machine turns the runs
+ * into extents, so the limit on the size of a run (MAX_RUN_BYTES) also bounds those extents.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';

@@ -45,7 +45,7 @@ export type PlanQuery = codec.ValueOf<typeof PLAN_QUERY>;
 /**
  * One flush: records of one log to move from memory to a data blob. If `isPlan` is false, `content` holds the records.
  * If it is true, `content` is a `DataBlobPlan`, which tells the scribes where to find the records on their own disks.
- * That is another kind of plan than `PLAN` below, the answer to the query.
+ * (A `DataBlobPlan` is not the same as `PLAN` below, which is the answer to the query.)
  */
 const FLUSH = struct({ move: MOVE, isPlan: flag, content: bytes(u32) });
 export type Flush = codec.ValueOf<typeof FLUSH>;

@@ -9,7 +9,7 @@
  *   page  u64 id of the log, u8 isClosed, u64 its first index, u64 its next index, its EPOCHS, u64 index of the page's
  *         first record, and the records in the format of records.ts
  *
- * For a long record (over 2 MiB), a page has only the record's header, and the reader fetches the bytes with
+ * If the next record is long (over 2 MiB), the page has only its header, and the reader fetches its bytes with
  * PART_QUERY. If the records are in data blobs, the answer may have read tokens in place of records. The reader then
  * fetches the records directly from the scribes (flushed-page.ts).
  */
@@ -82,8 +82,8 @@ export interface LogStatus {
   /** Index of the newest record, or `firstIndex - 1` if there is none. */
   readonly lastIndex: number;
   /**
-   * The `logId` of the record at `lastIndex`, or 0 if the log does not exist. Together, the two identify that record,
-   * as the options `after` and `basedOn` require.
+   * The `logId` of the record at `lastIndex`, or 0 if the log does not exist. The options `after` and `basedOn` need
+   * both `logId` and the index to identify a record.
    */
   readonly logId: number;
   /** The newest fence that `acquire` has returned, or 0 if `acquire` was never called. */
@@ -202,8 +202,9 @@ export const CATALOG = struct({
   writing: list(u32, u64),
   /** Id of the data blob that currently receives out-of-line values; 0 if there is none. */
   outOfLineDataBlob: u64,
-  /** `storedBytes` is the size of the records of all logs, and `tailBytes` is the part of it that is in memory. */
+  /** The size of the records of all logs. */
   storedBytes: u64,
+  /** The part of `storedBytes` that is in memory. */
   tailBytes: u64,
   /** In order of their ids. */
   dataBlobs: list(u32, DATA_BLOB_USAGE),
@@ -243,9 +244,9 @@ export type FlushedRange = codec.ValueOf<typeof FLUSHED_RANGE>;
 export const FLUSHED_RANGES = struct({ last: NAME_OR_NOTHING_FIELD, ranges: repeated(FLUSHED_RANGE) });
 
 /**
- * A client's position in one worker's list of changed logs (server/change-notifier.ts). `notifier` is the random id of
- * that list, and `sequence` is the number of the last change that the client has seen. A mark is valid only on that
- * worker, until the worker restarts. It is unrelated to the mark of a state hash.
+ * A mark is a client's position in one worker's list of changed logs (server/change-notifier.ts). `notifier` is the
+ * random id of that list, and `sequence` is the number of the last change that the client has seen. A mark is valid
+ * only on that worker, until the worker restarts. It is unrelated to the mark of a state hash.
  */
 const MARK = struct({ notifier: u64, sequence: u64 });
 export type Mark = codec.ValueOf<typeof MARK>;
@@ -265,8 +266,9 @@ export type Changes = codec.ValueOf<typeof CHANGES>;
 
 /** A scan of all logs is split into queries that each visit at most this many logs. Such a group of logs is a slice. */
 export const SLICE_LOGS = 5000;
+/** The most logs that one SIZES_QUERY may ask about by name. */
 export const MAX_MEASURED_LOGS = 500;
-/** Length of a list of the largest or busiest logs. */
+/** How many logs a worker's status lists as the largest, and how many as the busiest. */
 export const TOP_LOGS = 10;
 
 /**

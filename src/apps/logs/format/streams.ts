@@ -6,7 +6,7 @@
  * Each operation and query begins with a `u8 kind`. Omitted fields are 0 or empty.
  *
  * The `Answer` to an operation (operations.ts) has these fields:
- * - `status` can be one of STREAM_STATUS.
+ * - `status` is one of STREAM_STATUS, or one of the general statuses of named logs (STATUS).
  * - `value` is the log's next index.
  * - `details` begins with the id of the log epoch (epochs.ts) that holds the log's last record. Some statuses add
  *   further details.
@@ -62,7 +62,7 @@ export const STREAM_STATUS = {
   /** For `create` of a fork: the source was deleted, replaced or trimmed since the caller looked at it. */
   sourceChanged: 61,
   /**
-   * For `create` of a fork: too many records in memory are waiting for a flush. The fork would add to them, because it
+   * For `create` of a fork: too many records in memory are waiting for a flush. The fork would add more, because it
    * copies the unflushed records of its source. Retry later.
    */
   flushLags: 63,
@@ -151,8 +151,8 @@ export interface AppendToStream {
   /** The index that the first record must get. 0 accepts any index. */
   readonly at: number;
   /**
-   * If `at` comes from a client's offset, the id of the log epoch that the offset names. `isOffsetOf` checks it.
-   * 0 accepts any epoch.
+   * If `at` comes from a client's offset, this is the offset's other part: the id of the log epoch that must hold the
+   * record before `at` (see `isOffsetOf`). 0 accepts any epoch.
    */
   readonly origin: number;
   readonly closes: boolean;
@@ -209,9 +209,9 @@ export function mediaTypeOf(contentType: string): string {
 }
 
 /**
- * Returns the extra time that a stream lives beyond its TTL. Every read must renew the TTL, but a renewal is a write to
- * the log. So after a renewal, a server skips further renewals for this long. The stream still lives for a full TTL
- * after the last read.
+ * Returns the extra time that a stream lives beyond its TTL: a tenth of the TTL, and at most a minute. Every read must
+ * renew the TTL, but each renewal costs a write to the log. So after a renewal, a server skips further renewals for
+ * this long. The extra time makes up for those, so that the stream still lives for a full TTL after the last read.
  */
 export const graceMillis = (ttlSeconds: number): number => Math.min(ttlSeconds * 100, 60_000);
 

@@ -49,9 +49,9 @@ const RUN = { firstIndex: u64, count: u32, bytes: u32, oldestMillis: u64 };
 /** An extent is a run together with its place in a data blob. */
 const EXTENT = struct({ dataBlob: u64, offset: u32, ...RUN });
 /**
- * The value of `dataBlob` for an extent that is still in memory. Such an extent has its bytes in `records`. It arises
- * when an out-of-line value is appended to a log whose newest records are not flushed yet: those records become the
- * extent.
+ * The value of `dataBlob` for an extent that is still in memory, with its bytes in `records`. An out-of-line value
+ * becomes an extent as soon as it is appended. If the log has unflushed records at that time, they must come before
+ * that extent, so they are turned into in-memory extents.
  */
 export const IN_MEMORY = 0;
 export type Extent = codec.ValueOf<typeof EXTENT> & { readonly records?: Uint8Array };
@@ -86,9 +86,11 @@ const OPERATIONS = {
   /**
    * Drops the records before `firstIndex`, provided that the log still has this `retention`.
    *
-   * The other fields are for a cut that falls inside an extent. The state machine cannot read data blobs, so the leader
-   * has read that extent. `dataBlob` and `offset` identify it. The record `firstIndex` begins `skip` bytes into it, and
-   * has the time `oldestMillis`. If the extent is the log's first after the cut, it loses its first `skip` bytes.
+   * The other fields matter if the record `firstIndex` lies in the middle of an extent, which must then be shortened.
+   * The state machine cannot read data blobs, so the leader has read the extent and says where to cut it:
+   * - `dataBlob` and `offset` identify the extent. If it has since been moved, it is not shortened.
+   * - `skip` is the number of bytes in the extent before the record `firstIndex`.
+   * - `oldestMillis` is the time of that record.
    */
   [TIER_OPERATION.cut]: struct({
     ...LOG_IDENTITY,

@@ -156,7 +156,7 @@ export class RecentChanges {
 }
 
 /**
- * Copies a log's name. The name was split from one string with the names of all changed logs, and V8 would keep that
- * whole string alive for as long as the name is remembered.
+ * Copies a log's name. The name is a slice of a long string that lists all changed logs (see `applied` in server.ts).
+ * Without a copy, V8 would keep that whole string alive for as long as the name is remembered.
  */
 const copyOf = (name: string): string => Buffer.from(name, 'latin1').toString('latin1');

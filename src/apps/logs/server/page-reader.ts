@@ -1,5 +1,5 @@
 /**
- * Answers reads of named logs on a worker. The answer to a read is a page: about 1 MiB of consecutive records at most.
+ * Answers reads of named logs on a worker. The answer to a read is a page: consecutive records, up to about 1 MiB.
  *
  * The state machine returns a finished page only if the records are in memory. Otherwise it returns their extents,
  * which say where in the data blobs the records lie. `PageReader` then either gives the client read tokens for those

@@ -36,8 +36,9 @@ export async function readTokenPage(
  * Returns the extents to cover with read tokens: the first extents of the page, as many as fit into `readTokenBytes`.
  * The first extent is taken even if it is larger.
  *
- * A token covers all records of an extent, so the list ends before an extent that reaches beyond the reader's `limit`.
- * For a search by time, the list is empty. If the list is empty, the worker delivers the records itself.
+ * An empty list means that the worker must deliver the records itself. That is always so for a read that starts at a
+ * given time. A token covers all records of an extent, so the list ends before an extent that reaches beyond the
+ * reader's `limit`.
  */
 function wantedOf(
   { extents, head }: FlushedPage,
@@ -57,8 +58,8 @@ function wantedOf(
 }
 
 /**
- * Returns the byte ranges to fetch for an extent. That is normally one range. An extent that carries its own `records`
- * needs none, and a single record larger than PART_BYTES needs several.
+ * Returns the byte ranges to fetch for an extent. That is normally one range. An extent that is still in memory has its
+ * bytes in `records`, and needs no range. A single record larger than PART_BYTES needs several.
  */
 function rangesOf(extent: Extent): DataBlobRange[] {
   const { dataBlob, offset, bytes, records } = extent;

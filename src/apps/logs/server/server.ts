@@ -2,7 +2,8 @@
  * The service that runs beside the named logs' state machine on every worker. A state machine can neither wait nor do
  * I/O, so this service does both for it. The service changes logs only by proposing operations, as a client would.
  *
- * The worker passes each query to `LogServer.read` first, and calls `applied` with the names of the logs that changed.
+ * The worker offers each query to `LogServer.read` before the query goes to the state machine. After each batch, the
+ * worker tells `LogServer.applied` which logs have changed.
  *
  * - page-reader.ts fetches records that have been flushed to data blobs.
  * - waiters.ts keeps long polls waiting. A long poll waits for records (this file), for a consumer group's work
@@ -169,7 +170,8 @@ export class LogServer implements BuiltInService {
   /** Called when the worker's role or the cluster's configuration has changed. */
   changed(): void {
     this.#flusher.roleChanged();
-    // The configuration says which data blobs are cold, so refresh the summary. The empty string means: no log changed.
+    // Refresh the summary, because it counts the bytes in cold data blobs, and the configuration says which blobs are
+    // cold. The argument is the list of changed logs, which is empty here.
     this.#summary.applied('');
     this.#planSweep();
   }
@@ -230,7 +232,7 @@ class WaitingPages {
         return await this.#page(query);
       },
       isFinal: (page) => {
-        // An answer that lists extents points to flushed records, so there is something to read.
+        // If the answer says where in the data blobs the records lie (their extents), there is something to read.
         if (namesExtents(page)) return true;
         const head = decodePageHead(page);
         firstId ??= head.id;

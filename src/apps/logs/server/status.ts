@@ -26,7 +26,7 @@ export interface LogStats {
   readonly records: number;
   /** The size of its records, with 12 bytes of header for each. */
   readonly bytes: number;
-  /** Records appended in about the last second. It is 0 if the previous refresh of the summary skipped this log. */
+  /** Records appended in about the last second. It is 0 if the summary's previous refresh did not measure this log. */
   readonly recordsPerSecond: number;
 }
 
@@ -39,8 +39,8 @@ export interface GroupStats extends GroupStatus {
 }
 
 /**
- * A summary of the named logs, refreshed once a second. Each refresh measures the next 5,000 logs, so `bytes` and
- * `largest` can be out of date by one more second for every 5,000 logs.
+ * A summary of the named logs, refreshed once a second. The refreshes go through all logs, 5,000 at a time, so `bytes`
+ * and `largest` can be out of date. With 50,000 logs, for example, one pass over all of them takes 10 seconds.
  */
 export interface LogsStatus {
   /** How many logs there are. */

@@ -3,8 +3,11 @@
  * and busiest logs.
  *
  * Measuring all logs in one query would block the state machine. So the summary is refreshed once a second, and each
- * refresh measures only a sample of the recently changed logs, plus a "slice" of 5,000 logs. Successive slices form a
- * "pass" over all logs. Refreshing stops after a pass during which no log has changed, and resumes at the next change.
+ * refresh measures only some logs:
+ * - the logs that the summary shows now, and a sample of the recently changed logs;
+ * - a "slice": the next 5,000 logs. Successive slices form a "pass" over all logs, which gives their total size.
+ *
+ * Refreshing stops after a pass during which no log has changed, and resumes at the next change.
  */
 
 import type { Alarms } from '../../../base/alarms/alarms.ts';
@@ -25,8 +28,8 @@ import type { LogStats, LogsStatus } from './status.ts';
 
 const REFRESH_MILLIS = 1000;
 /**
- * The state machine reports which logs have changed as lists of names (see `LogSummary.applied`). The sample holds at
- * most this many such lists.
+ * Each call of `LogSummary.applied` brings one list with the names of changed logs. The sample holds at most this many
+ * of these lists.
  */
 const MAX_SAMPLES = 32;
 

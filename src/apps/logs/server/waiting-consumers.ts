@@ -2,9 +2,11 @@
  * Holds the requests of consumers that wait at this worker for records of their consumer group. A consumer waits for an
  * offer, which says that records are available, and then reserves them with a replicated `receive` operation.
  *
- * Waking all consumers for each record would flood the log with futile operations. So the worker wakes only enough
- * consumers to take the available records. The worker never reserves records on a consumer's behalf, because the
- * consumer may have disconnected, and the records would then be blocked until their reservation expires.
+ * Waking all consumers for each record would flood the replicated log with futile `receive` operations. So the worker
+ * keeps a queue of waiting consumers for each group, and wakes only enough of them to take the available records.
+ *
+ * The worker never reserves records on a consumer's behalf, because the consumer may have disconnected, and the records
+ * would then be blocked until their reservation expires.
  */
 
 import { type Clock, systemClock } from '../../../base/clock.ts';
@@ -68,7 +70,7 @@ export class WaitingConsumers {
     return OFFER.encode(outcome.offer);
   }
 
-  /** True if no group has a queue. `changed` then does nothing, and need not be called. */
+  /** True if no group has a queue. The method `changed` then does nothing, and need not be called. */
   get isIdle(): boolean {
     return this.#queues.size === 0;
   }
@@ -103,7 +105,7 @@ class Queue {
   /** The time at which the queue stops expecting the woken consumers to reserve the `#promised` records. */
   #promisedUntil = 0;
   /**
-   * The factor by which the queue wakes more consumers than the available records need. It doubles whenever the woken
+   * The queue wakes enough consumers for this many times the available records. The factor doubles whenever the woken
    * consumers reserve nothing in time, so that a connected consumer is reached quickly even if many have disconnected.
    */
   #overbooking = 1;
@@ -155,6 +157,8 @@ class Queue {
   /** Wakes enough consumers to reserve the records of `offer`, and schedules the next check. */
   #share(offer: Offer): void {
     const now = this.#clock.now();
+    // Exhausted records have used up `maxDeliveries`, and a consumer must move them to the dead-letter log. Together
+    // they count as one available record.
     const available = offer.ready + Math.min(1, offer.exhausted.length);
     if (offer.taken > this.#taken || available === 0) {
       this.#promised = available === 0 ? 0 : Math.max(0, this.#promised - (offer.taken - this.#taken));
@@ -171,8 +175,8 @@ class Queue {
       const { max, wake } = this.#consumers.pop() as Consumer;
       this.#promised += Math.max(1, Math.min(max, offer.ready));
       wake({ offer: { ...offer, exhausted } });
-      // Only the first woken consumer is asked to move the exhausted records (those that have used up `maxDeliveries`)
-      // to the dead-letter log. But if consumers have failed to respond, every woken consumer is asked.
+      // Normally only the first woken consumer is asked to move the exhausted records. But if earlier consumers have
+      // failed to respond, every woken consumer is asked.
       if (this.#overbooking === 1) exhausted = [];
     }
     if (wasIdle) this.#promisedUntil = now + TAKE_MILLIS;
@@ -186,10 +190,10 @@ class Queue {
   /**
    * Removes the queue if no consumer is waiting and `#promised` is 0.
    *
-   * The queue must stay while `#promised` is above 0, even without consumers, or the following could become a tight
-   * loop. If this worker's clock is ahead of the leader's, the worker offers records that the leader does not yet
-   * consider due. The woken consumer then gets no record, and waits again. A new queue would know nothing of the first
-   * offer, and would wake the consumer again immediately.
+   * The queue must stay while `#promised` is above 0, even without consumers, to prevent a busy loop. Suppose that this
+   * worker's clock is ahead of the leader's. The worker then offers records that the leader does not yet consider due,
+   * so the woken consumer gets no record, and waits again. A new queue would know nothing of the first offer, and would
+   * wake the consumer again immediately.
    */
   #endIfIdle(): void {
     if (this.#consumers.length > 0 || this.#promised > 0) return;

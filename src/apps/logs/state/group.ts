@@ -9,9 +9,11 @@
  *    `maxDeliveries`; reservations do not.
  * 3. The consumer acknowledges the record, which finishes it, or releases the record for another attempt.
  *
+ * A consumer learns that there is work from an "offer", which a worker sends to it (see `offer`).
+ *
  * Reservations and deliveries have deadlines. Once its deadline has passed, a record is "due" and can be reserved
- * again. If a delivery ends that way, the record may have crashed its consumer. The record is then a "suspect", and is
- * reserved only on its own, never together with other records.
+ * again. If a delivery misses its deadline, the record may have crashed its consumer. The record is then a "suspect",
+ * and is reserved only on its own, never together with other records.
  *
  * A record that has used up `maxDeliveries` is "exhausted". It is copied to the dead-letter log, and the copy is called
  * a "letter". A user can later "send back" letters to the group, which then delivers their records again.
@@ -63,8 +65,8 @@ interface Pending {
   isRefused: boolean;
   isSuspect: boolean;
   /**
-   * True if the record gets another delivery even after it has reached `maxDeliveries`. The flag is set when the last
-   * delivery may have ended before the record's handler began.
+   * True if the record gets another delivery even after it has reached `maxDeliveries`, because its handler may not
+   * have begun in the latest delivery. See `deliverShared` and `cancel` in `settle`.
    */
   isExcused: boolean;
 }
@@ -96,7 +98,7 @@ export class Group {
   #letters: DeadLetterRange = { log: '', logId: 0, from: 0, end: 0 };
   /**
    * For each record that was sent back and is not finished yet, maps the record's index to its letter's index. The map
-   * is ordered by the letters' indexes.
+   * is ordered by the letters' indexes. A letter's index is 0 if the group has since changed its dead-letter log.
    */
   readonly #sentBack = new Map<number, number>();
   /** The records that were sent back and are not pending yet. They are handed out before new records. */
@@ -135,7 +137,10 @@ export class Group {
     return id === logId && Math.max(from, records.firstIndex) < end;
   }
 
-  /** Reserves up to `max` records, oldest first, or a single suspect. Returns whether it reserved any. */
+  /**
+   * Reserves up to `max` records, oldest first, or a single suspect. Returns whether it reserved any.
+   * @param reservation The token that the consumer gets for these records.
+   */
   reserve(span: Span, max: number, reservation: number, nowMillis: number): boolean {
     if (this.#trimmed(span) > 0) return false;
     const dueMillis = nowMillis + this.settings.ackMillis;
@@ -215,9 +220,10 @@ export class Group {
    * Moves a record to the dead-letter log by calling `append`, if the record is exhausted and due. Returns whether the
    * record moved. If `append` returns false, the record stays pending, and is due again after `ackMillis`.
    *
-   * A record that is too long for a command is moved by two operations. In the first, `append` returns false, and the
-   * consumer only learns what it needs to build the dead letter. The second operation carries the finished letter.
-   * @param isSecondStep True for that second operation, which need not wait until the record is due again.
+   * A record that is too long for a command is moved in two steps, each of which calls this method. In the first step,
+   * `append` returns false, and the consumer only learns what it needs to build the letter. In the second step, the
+   * consumer supplies the finished letter.
+   * @param isSecondStep True for that second step, which need not wait until the record is due again.
    */
   moveDeadLetter(
     index: number,
@@ -244,8 +250,9 @@ export class Group {
    * Queues the record of a dead letter for another delivery, and returns a SEND_BACK code. Letters must be sent back in
    * order, so that `#letters.from` alone tells which have been sent back: all letters before that index.
    *
-   * `index` is the record's index in the group's log. `letter` is the letter's index in the dead-letter log `logId`.
-   * `after` is the index of the group's previous letter, or 0, and is used to enforce the order.
+   * - `index` is the record's index in the group's log.
+   * - `letter` is the letter's index in the dead-letter log with the id `logId`.
+   * - `after` is the index of the group's previous letter, or 0. That letter must have been sent back already.
    */
   sendBack({ logId, after, letter, index }: SendBack): number {
     const { from, end } = this.#letters;
@@ -271,9 +278,9 @@ export class Group {
     const exhausted: Located[] = [];
     let ready = 0;
     let dueMillis = 0;
-    // The worker wakes enough consumers to take `ready` records. But `reserve` stops at a suspect, so a consumer cannot
-    // take the records beyond it in the same call. If `ready` counted those records, the worker would expect that
-    // consumer to take them, and would wake no other consumer. So `limit` caps `ready` at what one `reserve` returns.
+    // If a suspect is due, `limit` caps `ready` at what one call of `reserve` takes: the records before the suspect, or
+    // else the suspect alone. The reason is that the worker wakes only as many consumers as it needs for `ready`
+    // records. Without the cap, it would expect one consumer to take the later records too, and would wake no other.
     let limit = Number.POSITIVE_INFINITY;
     for (const [index, record] of this.#pending) {
       if (record.dueMillis > nowMillis) dueMillis = Math.min(dueMillis || record.dueMillis, record.dueMillis);

@@ -49,7 +49,7 @@ const DEFAULTS: GroupSettings = { ackMillis: 30_000, maxPending: 1000, maxDelive
 const MAX_GROUPS_IN_LOG = 100;
 /**
  * The limit for the sum of `maxPending` over all groups. (`maxPending` is how many unacknowledged records a group may
- * have.) Opening a group reserves its full `maxPending` out of this limit, so no group can starve another later.
+ * have.) A group counts with its full `maxPending` from when it is opened, so no group can starve another later.
  */
 const MAX_RESERVED = 1_000_000;
 /** A group with a smaller `maxPending` still counts this much towards MAX_RESERVED. This caps the number of groups. */
@@ -66,7 +66,7 @@ export class Groups {
    */
   #byLetterLog: Map<string, Set<Group>> | null = null;
   #reserved = 0;
-  /** The highest number so far that `#nextNumber` has returned, as a group id or as the token of a reservation. */
+  /** The last number that `#nextNumber` has returned. */
   #lastNumber = 0;
 
   constructor(logs: Logs) {
@@ -102,7 +102,8 @@ export class Groups {
 
   /**
    * Whether any group keeps its dead letters in the log `name`. Such a log refuses ordinary appends, because they could
-   * forge a dead letter. If that letter were sent back for a retry, the group would handle a record that never existed.
+   * forge a dead letter. A dead letter can be "sent back", which makes the group deliver its record again. With a
+   * forged letter, the group would handle a record that never existed.
    */
   keepLettersIn(name: string): boolean {
     if (this.#byLog.size === 0) return false;
@@ -250,9 +251,10 @@ export class Groups {
   }
 
   /**
-   * Returns a new group id or reservation token, which is at least the index of the log entry that is being applied.
-   * Indexes jump ahead after a restore, so a restored cluster never repeats a number that the original cluster gave out
-   * after the backup.
+   * Returns a new number, for use as a group's id or as the token that identifies a consumer's reservation of records.
+   *
+   * The number is at least the index of the log entry that is being applied, because indexes jump ahead after a
+   * restore. A restored cluster thus never repeats a number that the original cluster gave out after the backup.
    */
   #nextNumber({ index }: EntryContext): number {
     this.#lastNumber = Math.max(this.#lastNumber + 1, index);

@@ -1,7 +1,7 @@
 /**
- * The records of one named log, as the state machine holds them: a list of extents, which locate older records in data
- * blobs, followed by the tail, which has the newest records in memory. An extent can also be in memory until the next
- * flush (see `#sealTail`). The `Ledger`, which all logs share, counts the bytes that they use in memory and data blobs.
+ * The records of one named log, as the state machine holds them. The newest records are in memory, in the tail. Older
+ * ones are described by a list of extents. An extent is a run of records in one data blob, or sometimes in memory until
+ * the next flush (see `#sealTail`). One `Ledger` counts the bytes that all logs use in memory and in data blobs.
  *
  * The state machine cannot read a data blob, so it cannot split an extent. Two kinds of extent therefore contain
  * records that are not part of the log, until the leader rewrites these extents:
@@ -10,7 +10,6 @@
  * - A fork is a log that starts with the records of another log, and shares its extents. The last shared extent may
  *   have a "foreign end": records that the other log got after the fork point. They are hidden because an extent is
  *   only valid up to the index at which the next extent, or the tail, begins.
- *   index at which the next extent, or the tail, begins.
  */
 import type { ByteReader } from '../../../wire/byte-reader.ts';
 import type { ByteWriter } from '../../../wire/byte-writer.ts';
@@ -30,8 +29,8 @@ export class Records {
   readonly extents: Extents;
   readonly tail = new Tail();
   /**
-   * The Raft entries in which the in-memory records arrived. A flush can refer the scribes to these entries instead of
-   * sending the bytes again. Null if no origin is known.
+   * The Raft entries in which the in-memory records arrived. The scribes have these entries on disk, so a flush can
+   * tell them to copy the records from there, and need not send the bytes again. Null if no origin is known.
    */
   origins: Origins | null = null;
   readonly #ledger: Ledger;
@@ -93,8 +92,8 @@ export class Records {
    * Turns the tail into in-memory extents. Extents always come before the tail, so the tail must be empty before an
    * extent of out-of-line records is added.
    *
-   * All workers must get the same extents, but their tails may be split into buffers differently. So the boundaries of
-   * the extents depend only on the records.
+   * All workers must get the same extents, but their tails may be split into buffers differently. So this method
+   * ignores the buffers, and chooses the boundaries of the extents by the sizes of the records alone.
    */
   #sealTail(): void {
     const { extents, tail } = this;
@@ -162,8 +161,8 @@ export class Records {
   }
 
   /**
-   * Returns the index at which to start looking for the first record with the given time or a later one. The index is
-   * exact if that record is inside the tail. Otherwise it is a lower bound, at the start of an extent.
+   * Returns the index at which to start looking for the first record whose time is `timestampMillis` or later. The
+   * index is exact if that record is inside the tail. Otherwise it is a lower bound, at the start of an extent.
    */
   indexSince(timestampMillis: number): number {
     if (this.tail.oldestMillis < timestampMillis) return this.tail.indexSince(timestampMillis);
@@ -172,8 +171,8 @@ export class Records {
   }
 
   /**
-   * Switches some records to `extent`, to which a flush or a compaction has copied them, and releases their old place:
-   * either the start of the tail, or whole extents.
+   * Makes `extent` the new place of the records that a flush or a compaction has copied to it. Releases their old
+   * place, which is either the start of the tail, or one or more whole extents.
    *
    * Returns false, and changes nothing, if the indexes, size or time of `extent` do not match the records of this log.
    * `extent` may begin with records that were trimmed after the copy was made.
@@ -228,9 +227,9 @@ export class Records {
   }
 
   /**
-   * Drops the records before `firstIndex`. The leader has read the extent at `dataBlob` and `offset`, and found that
-   * the record `firstIndex` begins `skip` bytes into it. If that is still the first extent, it is shortened by `skip`
-   * bytes, so that the dropped records no longer count as used space.
+   * Drops the records before `firstIndex`, which may lie in the middle of an extent. The leader has read the extent at
+   * `dataBlob` and `offset`, and found that the record `firstIndex` begins `skip` bytes into it. If that extent is
+   * still the log's first, it is shortened by `skip` bytes, so that the dropped records no longer count as used space.
    */
   cut({ firstIndex, dataBlob, offset, skip, oldestMillis }: Cut): void {
     this.truncatePrefix(firstIndex - 1);

@@ -52,7 +52,7 @@ export interface StreamLogs {
   isForDeadLetters(name: string): boolean;
   /** Whether the limit on the number of logs allows one more. */
   admits(): boolean;
-  /** Whether memory has room for the records that a fork copies. */
+  /** Whether memory has room for the records that a new fork would copy from its source. */
   admitsCopies(): boolean;
   /** Appends records, and creates the log if it is missing. */
   append(name: string, records: NewRecords, timeMillis: number): void;
@@ -370,7 +370,7 @@ interface Parentage {
    */
   readonly anchor: number;
   readonly subOffset: number;
-  /** A copy of the source's epochs, because the source may be deleted before the fork. */
+  /** A copy of the source's epochs. The fork still needs them after the source has been deleted. */
   readonly epochs: readonly Epoch[];
 }
 

@@ -6,9 +6,10 @@
  * A typed state machine also embeds a table, and appends its events to logs in it. Such logs are "owned": clients can
  * read them, but cannot append to them.
  *
- * Restoring a cluster from an archive can lose the newest entries, the "lost history". Clients may still remember ids
- * and fences from that history, so these numbers must not be given out again. The table ensures this by never giving
- * out a number below the index of the current entry: after such a restore, the indexes jump past the lost ones.
+ * Restoring a cluster from an archive can lose the newest entries, the "lost history". Clients may still remember log
+ * ids and fences from that history, so these numbers must not be given out again. After such a restore, the indexes of
+ * the replicated log jump far ahead. The table makes ids and fences jump with them: it never gives out a number below
+ * the index of the entry that it is applying.
  */
 
 import type { RestoreMark } from '../../../core/types.ts';
@@ -165,15 +166,15 @@ export class LogTable {
     this.#lastId = Math.max(this.#lastId, index);
     for (const log of this.#logs.values()) {
       const firstIndex = log.records.nextIndex;
-      // Replace even an epoch that has no records, because it may have had some in the history that the restore lost.
+      // Never reuse the last epoch, even if it is empty: it may have had records in the lost history.
       log.epochs = epochsBefore(log.epochs, firstIndex).concat({ id: ++this.#lastId, firstIndex });
     }
   }
 
   /**
    * Declares `name` as a log for a typed state machine's events. The log is created if necessary, and from now on is
-   * owned, open for events, and protected from deletion. `isJson` says whether its records are JSON. It is ignored if
-   * the log has ever had records.
+   * owned, open for events, and protected from deletion.
+   * @param isJson Whether the log's records are JSON. A log that has ever had records keeps its earlier setting.
    */
   declare(name: string, isJson: boolean): void {
     const log = this.#open(name);
@@ -257,7 +258,7 @@ export class LogTable {
     return DONE;
   }
 
-  /** Whether the record is part of its log's history, even if it has been trimmed. */
+  /** Whether the log has, or had before a trim, this very record. A `logId` of 0 matches any record at `index`. */
   #has({ log: name, logId, index }: RecordId): boolean {
     const log = this.at(name);
     return index < log.records.nextIndex && (logId === 0 || logId === logIdAt(log, index));
@@ -375,8 +376,8 @@ export class LogTable {
   }
 
   /**
-   * Yields a snapshot in pieces: the counters and data blobs, each log's description and tail, the groups, and the
-   * streams.
+   * Yields a snapshot in pieces. The first piece holds the table's counters and its ledger of data blobs. Then come the
+   * description and the tail of each log, then the consumer groups, and last the streams.
    */
   *snapshot(): Generator<Uint8Array, void> {
     const head = new ByteWriter(32);

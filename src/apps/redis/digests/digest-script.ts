@@ -1,13 +1,13 @@
 /**
- * The Lua functions with which every Redis server of a cluster computes the digest (a short hash) of a slice of one
- * key's value. state-hashes.ts builds its scripts on them, to compare the learners' data with the leader's. The
- * functions read values with ordinary commands, so a digest does not depend on internal encodings or on the Redis
- * version.
+ * The Lua functions with which every Redis server of a cluster computes digests (short hashes) of its data.
+ * state-hashes.ts builds its scripts on them, to compare the learners' data with the leader's. One digest covers one
+ * "slice", which is a limited part of one key's value, such as a range of a list. The functions read values with
+ * ordinary commands, so a digest does not depend on internal encodings or on the Redis version.
  *
  * A "probe" names a slice, as `[key, type, count, at]`:
  * - `count` is the maximum number of elements to read. With 0, only the key's type and expiry are read.
- * - `at` says where the slice is, and is `false` for the first slice. Its form depends on the type: it is an index for
- *   a list, but the names of the members to read for a large set.
+ * - `at` says where the slice is, and is `false` for the first slice. Its form depends on the type. For a list, it is
+ *   an index. For a set that is too large to read whole, it lists the members to read.
  *
  * The slices of a value such as a list go from its end to its beginning. Reading forwards might never finish while
  * clients keep appending.

@@ -3,10 +3,11 @@
  * difference.
  *
  * Hashing all keys in one call would block the Redis server. So the leader walks its keys in short steps. Each step
- * yields a "check": the digests of some slices, where a slice is a part of one key's value (see digest-script.ts). A
- * check describes the data at one byte offset of the server's replication stream. The leader logs the check as a state
- * hash, right after the changes ("effects") up to that offset. When a learner reaches that entry, its server computes
- * the digests of the same slices and compares them.
+ * reads some "slices", which are parts of a key's value (see digest-script.ts). The digests of these slices form a
+ * "check", which describes the data at one byte offset of the server's replication stream.
+ *
+ * The leader logs the check as a state hash, right after the stream's commands ("effects") up to that offset. When a
+ * learner reaches that entry, its server computes the digests of the same slices and compares them with the check.
  */
 
 import { idleClock, systemClock } from '../../../base/clock.ts';
@@ -165,7 +166,7 @@ export async function takeStep(control: Control, from: Uint8Array): Promise<Step
 
 /**
  * Limits on the speed of the walk, which pauses between steps to stay within them. The steps take at most TIME_SHARE of
- * the server's time, and add at most BYTES_PER_MILLI to the log.
+ * the server's time, and their checks add at most BYTES_PER_MILLI bytes per millisecond to the log.
  */
 const TIME_SHARE = 1 / 50;
 const BYTES_PER_MILLI = 64;

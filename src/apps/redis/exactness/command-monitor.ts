@@ -122,7 +122,10 @@ export class CommandMonitor {
   }
 }
 
-/** Stands for an unescaped quote while `wordsIn` splits a line. No word can contain it, because words are Latin-1. */
+/**
+ * `wordsIn` replaces each quote that begins or ends a word with this character, and then splits the line there. No word
+ * can contain the character, because words are Latin-1.
+ */
 const QUOTE = '\u0100';
 
 /** Splits the quoted arguments of a `MONITOR` line into words, and undoes their escapes. */

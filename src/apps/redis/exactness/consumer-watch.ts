@@ -1,5 +1,5 @@
 /**
- * Makes Redis replicate two changes to stream keys that it normally leaves out of its replication stream:
+ * Makes Redis replicate two changes to keys of the type "stream". It normally replicates neither:
  * - A command such as XREADGROUP creates a consumer, but returns no entries.
  * - An entry is delivered again, which raises its delivery count.
  *
@@ -27,13 +27,14 @@ const REQUEST = new RegExp(
 );
 /**
  * Matches what follows the command name in a `FUNCTION RESTORE` request. The restored code is compressed, so the scan
- * cannot see whether it calls a consuming command. A payload of 10 bytes does not match, because it contains no code.
+ * cannot see whether it calls a consuming command. A payload of 10 bytes does not match: it has only a format version
+ * and a checksum, and no code.
  */
 const RESTORES_LIBRARY = /\$7\r\nrestore\r\n\$(?!10\r)\d+\r/iy;
 /**
- * This many bytes at the end of a chunk are scanned again with the next chunk, because a request may span both chunks.
- * There is no such overlap after a short chunk that seems to be complete. A chunk is short if it is smaller than
- * OVERLAP. It seems complete if it ends with a newline, and no request that the scan has matched is cut off.
+ * This many bytes at the end of a chunk of client input are scanned again with the next chunk, because a request may
+ * span both chunks. The overlap is left out if the chunk is smaller than OVERLAP and seems to be complete: it ends with
+ * a newline, and no request that the scan has matched is cut off.
  */
 const OVERLAP = 1024;
 /**
@@ -43,15 +44,16 @@ const OVERLAP = 1024;
 const TRIES = 8;
 const MAX_GUESSES = 10_000;
 /**
- * Each guess is stored under the number of the client connection that caused it. These numbers stand in for it if the
- * guess is about the new key of a renamed or copied stream, or if it comes from `MONITOR` (command-monitor.ts).
+ * Each guess is stored under the number of the client connection that caused it. Two kinds of guess have no connection:
+ * - NO_CONNECTION: a guess about the new key of a renamed or copied stream.
+ * - MONITORED: a guess about a command that `MONITOR` has reported (command-monitor.ts).
  */
 const NO_CONNECTION = -1;
 const MONITORED = -2;
 /**
- * XREADGROUP with an id instead of `>` delivers up to COUNT of the consumer's pending entries again. The repair
- * examines this many entries more than COUNT. Between the read and the repair, the consumer may have claimed entries
- * with lower ids, which push those that it read further back in the list.
+ * XREADGROUP with an id instead of `>` delivers up to COUNT of the consumer's pending entries again. Before the repair
+ * runs, the consumer may claim entries with lower ids. These push the delivered entries further back in its list of
+ * pending entries. So the repair examines COUNT + CLAIMED_MEANWHILE entries.
  */
 const CLAIMED_MEANWHILE = 32;
 
@@ -111,8 +113,9 @@ export class ConsumerWatch {
   /** The stream keys of the guesses in `#settled`. */
   readonly #keys = new Set<string>();
   /**
-   * The guesses of the last call of `repair`, which may no longer be open. If a client renamed or copied one of their
-   * streams just before the repair ran, `see` learns of that only afterwards. `#follow` then needs these guesses.
+   * The guesses of the last call of `repair`, including those that are no longer open. A client may have renamed or
+   * copied one of their streams just before the repair ran, and `see` learns of that only afterwards. `#follow` must
+   * then still find these guesses, to duplicate them for the new key.
    */
   #asked: readonly Guess[] = [];
   #connections = 0;
@@ -147,8 +150,9 @@ export class ConsumerWatch {
       const seen = rest.length;
       rest = requests.length < OVERLAP && text.endsWith('\n') ? '' : text.slice(-OVERLAP);
       // Limit how many words are parsed per chunk. A value may contain many fake request headers, and each of them
-      // would make the scan parse the same words again. Real requests stay below the limit: each word takes more than
-      // 4 bytes, and only the last request can be cut off, with a word count below OVERLAP.
+      // would make the scan parse the same words again. Real requests stay below the limit. Each word that has arrived
+      // takes more than 4 bytes of `text`. Only the last request can announce words that have not arrived, and REQUEST
+      // matches counts of at most 999, which is below OVERLAP.
       let wordsLeft = OVERLAP + text.length / 4;
       let isHidden = false;
       for (let match = REQUEST.exec(text); match !== null; match = REQUEST.exec(text)) {
@@ -189,8 +193,8 @@ export class ConsumerWatch {
   }
 
   /**
-   * Reopens the settled guesses about a stream that was replaced or has lost a consumer. This cannot wait for the next
-   * request: one may already have created the consumer again, and been ignored because its guess was still settled.
+   * Reopens the settled guesses about a stream that was replaced or has lost a consumer. Just forgetting them is not
+   * enough: a request may already have created the consumer again, and was ignored because its guess was still settled.
    */
   #reopen({ name, words }: Effect): void {
     if (name === 'xgroup' && !['create', 'delconsumer'].includes(keyword(words[0]))) return;

@@ -1,7 +1,7 @@
 /**
- * Decides which write commands clients may run on a worker's Redis server. Some commands can give different data when
- * their effects are replayed, depending on the product (Redis or Valkey) and its version. table.ts classifies the
- * commands, and this file selects the rows that apply to one server.
+ * Decides which write commands clients may run on a worker's Redis server. A command is "exact" if replaying its
+ * effects later gives the same data as on the primary. Which commands are exact depends on the product (Redis or
+ * Valkey) and its version. table.ts classifies the commands, and this file selects the rows that apply to one server.
  */
 
 import { covers } from '../process/capabilities.ts';

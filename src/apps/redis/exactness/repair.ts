@@ -2,9 +2,10 @@
  * Makes the leader's Redis server replicate the changes that its replication stream leaves out.
  *
  * The log holds that stream, whose commands are called effects. For a few Redis commands, replaying the effects does
- * not reproduce the leader's data (table.ts lists them). This class finds the affected keys (suspect-keys.ts) and
- * stream consumers (consumer-watch.ts), and runs scripts that write them again in a form that replicates exactly.
- * Replies that could show the changes are held back until the effects of these scripts are committed.
+ * not reproduce the leader's data (table.ts lists them). This class finds what such commands have changed: keys
+ * (suspect-keys.ts), and the consumers that XREADGROUP and similar commands create or update (consumer-watch.ts). It
+ * then runs scripts that write these keys and consumers again, in a form that replicates exactly. Replies that could
+ * show the changes are held back until the effects of these scripts are committed.
  *
  * The other files of this folder: policy.ts refuses the write commands that table.ts does not accept, rewriter.ts
  * corrects effects before a worker replays them, effect-scan.ts finds commands among effects, and command-monitor.ts
@@ -29,8 +30,9 @@ export class Repair {
   readonly #consumers: ConsumerWatch | null;
   readonly #scan: EffectScan;
   /**
-   * Reports the commands that clients' scripts call. It slows Redis down, so it starts only once it may be needed, as
-   * when a script mentions a command that can create a consumer. It then runs until the end of the term.
+   * Reports the commands that clients' scripts call, which the clients' requests do not show. It slows Redis down, so
+   * it starts only once it may be needed, for example when a script mentions a command that can create a consumer. It
+   * then runs until the end of the term.
    */
   #monitor: CommandMonitor | null = null;
   #isMonitoring = false;
@@ -47,9 +49,10 @@ export class Repair {
   }
 
   /**
-   * Must resolve before the first request is served. `watch` notices when a client sends a script that needs the
-   * monitor, but it has not seen the scripts and functions that were loaded before this term. So this method empties
-   * Redis's script cache, and starts the monitor if a stored function mentions a command that can create a consumer.
+   * Must resolve before the first request is served. Deals with the scripts and functions that were loaded before this
+   * term. They may need the monitor, but the method `watch`, which starts the monitor, sees only new requests.
+   * - Redis's script cache is emptied, so that clients must send their scripts again.
+   * - The monitor is started if a stored function mentions a command that can create a consumer.
    */
   async start(): Promise<void> {
     // The server's configuration may have disabled these commands, so "unknown command" is not an error.
@@ -133,8 +136,8 @@ export class Repair {
   /** Runs the repair scripts for everything found so far. Resolves when the server has executed them. */
   async run(): Promise<void> {
     const call = (bytes: Buffer): Promise<unknown> => this.#control.retry(bytes);
-    // If Redis answers the script that repairs consumers with an error, ignore it. Any client can trigger that script,
-    // and a rejection here would make the worker abandon its Redis server.
+    // If Redis answers the script that repairs consumers with an error, ignore it. A rejection here makes the worker
+    // abandon its Redis server. Any client can trigger that script, and must not be able to cause this.
     const ask = (bytes: Buffer): Promise<unknown> =>
       call(bytes).catch((error: unknown) => (error instanceof Refusal ? null : Promise.reject(error)));
     await Promise.all([...this.#keys.take().map(call), this.#consumers?.repair(ask)]);

@@ -31,9 +31,9 @@ const ADD_IF_MISSING = `if #redis.call('XRANGE', KEYS[1], ARGV[1], ARGV[1]) == 0
 end`;
 
 /**
- * Follows an idempotent `XADD` (option `IDMP` or `IDMPAUTO`) with ADD_IF_MISSING. This server uses its own clock to
- * decide what is a duplicate, so it could drop an entry that the leader has added. The original `XADD` is still fed, so
- * that the server remembers the producer's id.
+ * Rewrites an idempotent `XADD` (option `IDMP` or `IDMPAUTO`) so that ADD_IF_MISSING runs after it. This server decides
+ * by its own clock what is a duplicate, so the `XADD` alone could drop an entry that the leader has added. The original
+ * `XADD` is still fed, so that the server remembers the producer's id.
  */
 const addOnce: Rewrite = ({ words }, fed) => {
   const { given, end } = streamOptions(words);
@@ -46,7 +46,10 @@ const addOnce: Rewrite = ({ words }, fed) => {
   return [...fed, command('EVAL', ADD_IF_MISSING, '1', key, id, ...plain)];
 };
 
-/** Trimming a stream by `MINID` can leave an empty chunk in it. This rule removes that chunk; see DROP_EMPTY_NODE. */
+/**
+ * Redis stores a stream's entries in chunks that it calls nodes. Trimming by `MINID` can leave an empty node, so this
+ * rule adds a script that removes it (DROP_EMPTY_NODE).
+ */
 const trimWholeNodes: Rewrite = ({ words }, fed) =>
   streamOptions(words).given.has('minid') ? [...fed, dropEmptyNode(words[0] as Buffer)] : fed;
 
@@ -85,8 +88,8 @@ export class Rewriter {
 }
 
 /**
- * A script that removes an empty node from the start of a Redis stream. Redis stores a stream's entries in chunks that
- * it calls nodes. A trim by id can leave the first node empty, and Redis 8.8 cannot load a snapshot with such a node.
+ * A script that removes an empty node (a chunk of entries) from the start of a Redis stream. A trim by id can leave the
+ * first node empty, and Redis 8.8 cannot load a snapshot with such a node.
  *
  * The script trims everything before the stream's first entry, which removes the empty node but no entry. Redis does
  * not replicate a trim that removes no entry, so each server must run the script itself.

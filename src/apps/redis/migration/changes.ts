@@ -19,8 +19,8 @@ export interface Changed {
 }
 
 /**
- * Where a command's keys are, as `COMMAND` reports it. Keys are at every `step`th word from `first` to `last`. A
- * negative `last` counts from the end.
+ * Where a command's keys are among its words, as Redis' `COMMAND` reports it. Word 0 is the command's name. Keys are at
+ * every `step`th word from `first` to `last`. A negative `last` counts from the end.
  */
 interface Syntax {
   readonly flags: readonly string[];

@@ -29,7 +29,7 @@ import { Target } from './target.ts';
 const REST_MILLIS = 500;
 /** A round is futile if it is no faster than the fastest round so far. The cut-over fails after this many of them. */
 const MAX_FUTILE_ROUNDS = 20;
-/** The last round may take this share of the allowed write pause. The rest is reserved for fencing the source. */
+/** The last round may take this share of `maxPauseMillis`. The rest of the pause is reserved for fencing the source. */
 const DRAIN_SHARE = 0.8;
 /**
  * The settings that fence the source. They make it accept a write only if it has a million replicas, so it answers
@@ -80,7 +80,10 @@ class Migration {
   readonly #options: ServerImport;
   readonly #link: ReplicaLink;
   #isFencing = false;
-  /** How often the source had run `VADD`, which writes to a vector set, at the start of the previous round. */
+  /**
+   * The source's count of calls of `VADD`, which writes to a vector set, as of the start of the previous round. It is
+   * the raw text from `INFO commandstats`, such as `calls=17`.
+   */
   #vectorWrites: string | undefined;
 
   constructor(source: Connection, options: ServerImport) {
@@ -278,7 +281,7 @@ class ReplicaLink {
     if (this.#failure !== null) throw this.#failure;
   }
 
-  /** Closes the link. Returns the error for the `reason` of the first call to `close`; later reasons are ignored. */
+  /** Closes the link. Returns the error with which it failed, which is made from the `reason` of the first call. */
   close(reason: Error = new Error('the replication link was closed')): Error {
     this.#failure ??= isScriptoriumError(reason) ? reason : unreachable(this.#endpoint.name, reason.message);
     this.#socket.destroy();
@@ -303,8 +306,8 @@ class ReplicaLink {
   }
 
   /**
-   * Discards the initial RDB, which ends with `mark`. The source then sends nothing until this link's first
-   * acknowledgement, so it is enough to look for `mark` in the last bytes received.
+   * Discards the initial RDB, which ends with `mark`. After the RDB, the source sends nothing until this link's first
+   * acknowledgement. So it is enough to look for `mark` in the last bytes received.
    */
   async #skipState(mark: string): Promise<void> {
     let tail = '';

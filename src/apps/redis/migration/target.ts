@@ -32,11 +32,12 @@ export class Target {
   }
 
   /**
-   * Marks the cluster as being imported, and runs `work` to fill it. Rejects with NOT_EMPTY if the cluster has keys or
-   * functions.
+   * Sets the `MARKER` key on the cluster, and runs `work` to fill the cluster. Rejects with NOT_EMPTY if the cluster
+   * already has keys or functions.
    *
-   * If `work` fails, the cluster is emptied again, and the error message says whether that succeeded. The exception is
-   * CONNECTION_LOST. The import reports that error only during or after the cut-over, when the cluster may be in use.
+   * If `work` fails, the cluster is emptied again, and the error message says whether that succeeded. It is not emptied
+   * if the error is CONNECTION_LOST. The import reports that error only during or after the cut-over from the source
+   * server, when clients may already use the cluster.
    */
   static async fill<T>(cluster: Connection, work: (target: Target) => Promise<T>): Promise<T> {
     const target = new Target(cluster, await commandTableOf(cluster));

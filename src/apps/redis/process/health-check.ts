@@ -13,7 +13,10 @@ import { dial } from './login.ts';
 const POLL_MILLIS = 1000;
 
 export interface HealthCheckOptions extends AdmissionCheckOptions {
-  /** Returns how long the server may take to answer. The limit depends on whether the worker is feeding the server. */
+  /**
+   * Returns how long the server may take to answer. The limit depends on whether the worker is feeding the server, that
+   * is, replaying the log into it.
+   */
   timeoutMillis(): number;
   /** The host's own periodic work, such as keep-alives. Called once a second, unless the last call is still running. */
   beat(): Promise<void>;
@@ -102,7 +105,7 @@ class AdmissionCheck {
 
   /**
    * Tries a new connection, and rejects if the server must be replaced. A server that has reached `maxclients` because
-   * of real clients is kept, since they would fill its replacement too.
+   * of real clients is not replaced, since those clients would fill the new server too.
    */
   async check(): Promise<void> {
     const { control, log, isUnused } = this.#options;
@@ -134,7 +137,8 @@ class AdmissionCheck {
         // A server at `maxclients` closes the connection immediately, so sending the login can fail before the server's
         // error reply is read.
         if (code === 'EPIPE' || code === 'ECONNRESET') resolve(FULL);
-        else if (code !== 'EAGAIN') resolve(message); // EAGAIN: a full backlog, perhaps only due to a slow command
+        // EAGAIN means that the queue of waiting connections is full. A slow command can cause that, so it is no proof.
+        else if (code !== 'EAGAIN') resolve(message);
       });
     });
     // A server that is busy with a slow command answers on no connection, and is still healthy. So the probe fails only

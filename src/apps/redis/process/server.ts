@@ -66,7 +66,7 @@ export async function startServer(program: string, config: string | undefined, l
       });
     }
     child.once('exit', () => {
-      killGroup(child.pid as number); // Redis forks to dump its data, and that child may still be running
+      killGroup(child.pid as number); // Redis forks to dump its data, and the forked process may still be running
       keeper.stdin.end('\n');
     });
     const ended = once(child, 'close').then(([code, signal]) => {

@@ -12,7 +12,7 @@ const SETTINGS: Readonly<Record<string, string>> = {
   'repl-diskless-sync-delay': '0',
   'repl-diskless-load': 'on-empty-db',
   // The leading worker connects to its Redis server as a replica to read the changes. Redis disconnects a replica whose
-  // output buffer exceeds this limit. It is set above the worker's own limit, MAX_UNCOMMITTED_BYTES in
+  // output buffer exceeds this limit. 2 GiB is more than the worker's own limit, MAX_UNCOMMITTED_BYTES in
   // ../commit-barrier.ts.
   'client-output-buffer-limit': 'replica 2gb 0 0',
   // While the log is replayed into a server, the server must neither accept other writes nor evict keys.
@@ -25,8 +25,8 @@ const SETTINGS: Readonly<Record<string, string>> = {
 };
 
 /**
- * Applies SETTINGS, and ends any client pause. Clients can change settings on the leader, so this is called again when
- * a leader steps down.
+ * Applies SETTINGS, and ends any `CLIENT PAUSE`. Clients can change the settings of the leader's Redis server, so this
+ * is called again when a leader steps down.
  */
 export async function applySettings(control: Control): Promise<void> {
   await control.call('CLIENT', 'UNPAUSE');

@@ -17,7 +17,7 @@ import { WORKER_USER } from './login.ts';
  */
 const FORBIDDEN = ['replicaof', 'slaveof', 'failover', 'shutdown', 'monitor', 'acl|setuser', 'acl|deluser', 'acl|load'];
 /**
- * The rules that are appended to every user's rules. They clear the user's selectors, because in Redis a selector is an
+ * The rules that are appended to every user's rules. `clearselectors` is needed because in Redis a selector is an
  * additional set of permissions, which would bypass the denials.
  */
 const DENIALS = ['clearselectors', 'sanitize-payload', ...FORBIDDEN.map((name) => `-${name}`)];
@@ -28,8 +28,8 @@ type Rules = ReadonlyMap<string, readonly string[]>;
 export class Users {
   readonly #file: string | undefined;
   /**
-   * The rules from the last version of the file that a server accepted. New servers get these rules without a new read
-   * of the file, so that a mistake that was made in the file since then cannot keep them from starting.
+   * The rules from the last version of the file that a server accepted. A new server gets these rules, and the file is
+   * not read again. So a mistake that has since been made in the file cannot keep the server from starting.
    */
   #accepted: Rules | null = null;
   #inexact: readonly string[] = [];

@@ -26,8 +26,9 @@ export class Dump {
   }
 
   /**
-   * Requests a copy, and resolves when the server has forked. Rejects if the server does not fork promptly, or offers a
-   * copy that is too old, which means that the copy's `offset` is below `minOffset`.
+   * Requests a copy, and resolves when the server has forked. Rejects if the server does not fork promptly.
+   * @param minOffset The lowest acceptable `offset`. The server may offer a copy that it had begun before this request.
+   *   If that copy's offset is below `minOffset`, the call rejects.
    */
   static async begin(control: Control, minOffset: number): Promise<Dump> {
     const socket = await openSyncLink(control.login, 'rdb-only', '1');

@@ -14,7 +14,7 @@ export const KIND = {
   unfinished: 2,
   /** Effects that can be applied now: the entry ends neither inside a command nor inside a transaction. */
   effects: 3,
-  /** A state hash that an earlier version of scriptorium logged. It was valid only for seconds, so it is skipped. */
+  /** A state hash as earlier versions of scriptorium logged it. Such a hash expired in seconds, so workers skip it. */
   oldStateHash: 4,
 } as const;
 

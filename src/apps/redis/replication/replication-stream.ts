@@ -77,7 +77,8 @@ export class ReplicationStream {
   }
 
   /**
-   * Reconnects, retrying until this stream is closed. There is no timeout, because `HealthCheck` detects a dead server.
+   * Reconnects, retrying until this stream is closed. No timeout is needed, because ../process/health-check.ts detects
+   * a dead server.
    */
   async #reconnect(): Promise<void> {
     while (!this.#isClosed) {

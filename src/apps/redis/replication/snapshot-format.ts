@@ -51,7 +51,7 @@ async function* partsOf(snapshot: AsyncIterable<Uint8Array>): AsyncGenerator<Uin
   }
 }
 
-/** How many characters from the end of the checker's output are kept for the error message. */
+/** How many characters from the end of the output of `redis-check-rdb` are kept for the error message. */
 const OUTPUT_TAIL = 600;
 
 /**
@@ -86,6 +86,9 @@ export async function* checkedRdb(
 /**
  * Returns the path in /proc of the server's running executable. The configured path is not used, because it may name a
  * wrapper script, or a program that has been upgraded since the server started.
+ *
+ * If the server runs in another PID namespace, the process id that it reports means another process here. So the
+ * process is accepted only if its working directory is `directory`, which is the server's.
  */
 async function programOf(control: Control, directory: string): Promise<string> {
   const entry = `/proc/${Number(new Map(await control.info('server')).get('process_id'))}`;

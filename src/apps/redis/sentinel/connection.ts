@@ -28,8 +28,9 @@ export class SentinelConnection {
   #version: Version = 2;
   #clientName: string | undefined;
   /**
-   * The leader's address as this client last learned it on this connection, from a query or while it was subscribed.
-   * Null if it was last told that there is no leader. Undefined if it has learned nothing yet.
+   * The leader's address, as far as this client knows from this connection. A query sets it while the client has no
+   * subscription, and `#announceLeader` sets it while the client has one. Null if the client was last told that there
+   * is no leader. Undefined if it has learned nothing yet.
    */
   #believed: string | null | undefined;
 
@@ -59,7 +60,8 @@ export class SentinelConnection {
         const reply = await this.#answer(words);
         await new Promise((resolve) => this.#socket.write(reply, 'latin1', resolve));
         if (words[0]?.toLowerCase() === 'quit') return;
-        this.#announceLeader(); // the leader may have changed between the client's query and its subscription
+        // The client may have just subscribed. Tell it if the leader has changed since its last query.
+        this.#announceLeader();
       }
       // Yield to the event loop. Blank lines are not requests, so the loop above awaits nothing for them, and a flood
       // of them would starve other clients.
@@ -97,7 +99,7 @@ export class SentinelConnection {
   #answer(words: readonly string[]): string | Promise<string> {
     const [first = '', ...rest] = words;
     const command = first.toLowerCase();
-    // In protocol version 2, replies and published messages look alike, so a subscriber may use only a few commands.
+    // In RESP2, replies and published messages look alike, so a subscriber may use only a few commands.
     const isOnlyListening = this.#version === 2 && this.#subscriptions.count > 0;
     if (isOnlyListening && !WHILE_SUBSCRIBED.test(command))
       return resp.error(

@@ -30,8 +30,8 @@ export interface CallHost {
  */
 const SMALL_BODY_BYTES = 4096;
 /**
- * The bodies of these methods are meaningless and are discarded. Otherwise callers without write access could use up
- * the buffer that writers need.
+ * The body of a request with one of these methods has no meaning, and is discarded. If it were buffered, callers that
+ * may only read could use up the buffer that writers need.
  */
 const READS = ['GET', 'HEAD', 'OPTIONS'];
 const EMPTY: Buffer = Buffer.alloc(0);
@@ -140,7 +140,8 @@ export class Call implements Exchange, RequestEvents {
    * Refuses the request. The refusal is normally sent immediately, and the HTTP library discards the rest of the body.
    *
    * But the client may have asked to close the connection after this request. Closing while the client is still sending
-   * would reset the connection and lose the response. So in that case, a non-fatal refusal waits for the whole body.
+   * would reset the connection and lose the response. So in that case, `receivedAll` sends the refusal once the whole
+   * body has arrived. A fatal refusal never waits, because the end of its request cannot be found.
    */
   #refuse(refusal: Refusal): void {
     this.#refusal = refusal;

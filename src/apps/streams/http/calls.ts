@@ -64,7 +64,10 @@ export class Calls implements CallHost {
     };
   }
 
-  /** Creates the call for a new request. `responder` is not used before this method returns, even for a refusal. */
+  /**
+   * Creates the call for a new request. Nothing is sent through `responder` before this method returns, even if the
+   * request is refused.
+   */
   begin(head: RequestHead, admission: Admitted | Refusal, responder: Responder): Call {
     let verdict = admission;
     const waits = !(verdict instanceof Refusal) && isLive(head);

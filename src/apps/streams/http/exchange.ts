@@ -32,8 +32,8 @@ export interface Exchange {
    */
   readonly caller: Caller;
   /**
-   * Whether `begin` must be given the body's length. This is true for HTTP/1.0, for example, where a client needs the
-   * length to notice that a body was cut off. Server-sent events never need a length.
+   * Whether `begin` must be given the body's length. For example, an HTTP/1.0 client needs the length to notice that a
+   * body was cut off. A response of server-sent events needs no length, even if this is true.
    */
   readonly needsLength: boolean;
   /** Whether the connection was lost before the response was complete. */
@@ -66,8 +66,8 @@ export interface Handler {
   /** Answers a request. If this throws or rejects, the port raises an alarm and answers 500. */
   handle(exchange: Exchange): void | Promise<void>;
   /**
-   * Called when the port stops. The handler must answer waiting reads and end event streams. Appends in flight are
-   * still answered.
+   * Called when the port stops. The handler must then answer the reads that are waiting for new data, and end all
+   * responses of server-sent events. Appends in flight still get their answers when they finish.
    */
   close(): void;
 }

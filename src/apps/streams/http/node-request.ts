@@ -1,7 +1,7 @@
 /**
- * Adapts one `node:http` request and its response to the interfaces (listener.ts) of the code that serves a worker's
- * HTTP port (port.ts). That code does not use the Fetch API's `Request` and `Response`, because converting to them
- * costs more than all the rest of an append (decision 0130).
+ * Adapts one `node:http` request and its response to the interfaces in listener.ts, through which a worker's HTTP port
+ * (port.ts) handles requests. The port does not use the Fetch API's `Request` and `Response`, because converting to
+ * them costs more than all the other work of an append (decision 0130).
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';

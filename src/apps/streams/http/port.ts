@@ -50,7 +50,7 @@ export const ENDING_HTTP_CERTIFICATE: AlarmKind = {
 
 /**
  * `ENDING_HTTP_CERTIFICATE` is raised when only this fraction of a certificate's lifetime is left. Issuers usually
- * renew a certificate earlier.
+ * renew a certificate before that point, so a normal renewal causes no alarm.
  */
 const ENDING_SHARE = 1 / 10;
 
@@ -252,8 +252,8 @@ function certificateOfWorker({ credentials }: Security): Followed<SecureContextO
 }
 
 /**
- * Checks the security options, and loads the tokens and the certificate. Both are reloaded when their files change,
- * until the caller closes them, which it must do. Rejects with BAD_OPTION or BAD_CERTIFICATE.
+ * Checks the security options, and loads the tokens and the certificate. Both are reloaded whenever their files change.
+ * The caller must close both to stop the reloading. Rejects with BAD_OPTION or BAD_CERTIFICATE.
  */
 async function openProtection(options: ProtectionOptions): Promise<Protection> {
   check(options);

@@ -29,9 +29,11 @@ const STATUS_LINES = new Map(Object.entries(STATUS_CODES).map(([code, text]) => 
 
 class UwsResponder implements Responder {
   /**
-   * Whether `begin` must be given the body's length. Always true for this library. If the length is unknown, the only
-   * way to find out whether the library has sent all queued data is to write an extra empty line into the body (see
-   * `begin`). That would corrupt any body except server-sent events, which are exempt from this flag.
+   * Whether `begin` must be given the body's length. Server-sent events never need one, whatever this flag says.
+   *
+   * Always true for this library. For a body of unknown length, the only way to find out whether the library has sent
+   * all queued data is to write an extra empty line into the body (see `begin`). Server-sent events tolerate such a
+   * line, but any other body would be corrupted.
    */
   readonly needsLength = true;
   events!: RequestEvents;

@@ -172,7 +172,8 @@ async function shortest(
     return counterexample === last;
   };
   const steps = await shrink(all.slice(0, first.position + 1), fails);
-  // Run the result once more with the module loaded as on a worker, so that errors point to the user's code.
+  // The earlier runs loaded the machine's module in a faster way than a worker does. Run the shortest sequence once
+  // more with the worker's way of loading, so that errors point to the user's code.
   await fails(steps, true);
   const texts = steps.slice(0, last.position + 1).map(({ text }) => text);
   return new MachineCheckError(last.kind, last.detail, texts, seed);

@@ -1,7 +1,8 @@
 /**
  * The core of `checkMachine`: runs the same steps on a reference instance of a state machine and on a second instance,
- * and compares their answers and digests. The second instance gets a "treatment" that imitates how real workers differ,
- * such as another clock, or restarts. If the instances diverge, each treatment is tried alone to find the cause.
+ * and compares their answers and the digests of their states. The second instance gets "treatments", each of which
+ * imitates one way in which real workers differ, such as another clock, or restarts. It first gets all of them at once.
+ * If the instances diverge, each treatment is tried alone to find the cause.
  */
 import { becomeHost } from './host.ts';
 import { Instance, type Loader, Misuse, type Observation } from './instance.ts';
@@ -11,8 +12,9 @@ interface Treatment {
   /** The instance sees the clock and the randomness of another host. */
   readonly isElsewhere?: boolean;
   /**
-   * Which queries the instance gets. By default it gets all, but in a real cluster only one worker gets each query.
-   * With `for-all`, it gets only the queries marked `isForAll`. With `last`, it gets a query only as the last step.
+   * Makes the instance skip queries, because in a real cluster each query reaches only one worker. With `for-all`, the
+   * instance gets only the queries marked `isForAll`. With `last`, it gets a query only if that is the last step.
+   * Without this field, it gets every query.
    */
   readonly queries?: 'for-all' | 'last';
   /** The instance is restored from a snapshot after every step, without reloading its module. */
@@ -47,7 +49,7 @@ const SUSPECTS: readonly Suspect[] = [
 interface Trace {
   /** The observation of the initial state, and then of each step. Null for a query that the instance did not get. */
   readonly seen: readonly (Observation | null)[];
-  /** The fault that ended the run, if this instance revealed one by itself, such as a read of the host's clock. */
+  /** A fault that showed without any comparison, such as a read of the host's clock, and ended the run. Else null. */
   readonly misuse: Counterexample | null;
 }
 

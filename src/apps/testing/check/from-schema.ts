@@ -152,7 +152,8 @@ function numbersFor(schema: JsonSchema): number[] {
   const { minimum = exclusiveMinimum, maximum = exclusiveMaximum } = schema;
   const step = multipleOf ?? 1;
   const lowest = Math.ceil(minimum / step) * step;
-  // Huge bounds are not candidates: schema libraries give the range of safe integers as the bounds of any integer.
+  // Also try values near the bounds, unless they are huge. Schema libraries give any integer the range of safe integers
+  // as its bounds, so a huge bound says nothing about the application.
   const nearBounds = [lowest, lowest + step, maximum, (minimum + maximum) / 2].filter(
     (value) => Math.abs(value) < 2 ** 51,
   );

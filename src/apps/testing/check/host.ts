@@ -7,12 +7,13 @@ import { Entry } from '../../../node/machine/entry.ts';
 /** The time of the first log entry of a check. */
 export const START_MILLIS = Date.UTC(2030, 0, 1);
 /**
- * The unit by which the hosts' clocks differ: a year, a month, a day, an hour, a minute, a second and a millisecond, so
- * that a shift by it changes every field of a date.
+ * The hosts' clocks differ by multiples of this time. It is the sum of a year, a month, a day, an hour, a minute, a
+ * second and a millisecond, so that adding it changes every field of a date.
  */
 const SKEW_MILLIS = ((397 * 24 + 1) * 3600 + 61) * 1000 + 1;
 
 let nowMillis = START_MILLIS;
+/** Serves only as a seeded random generator for `Math.random`. */
 let entry = new Entry(0, 0, 0);
 
 const now = (): number => nowMillis;

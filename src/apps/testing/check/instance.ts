@@ -1,4 +1,7 @@
-/** Loads a state machine for `checkMachine`, runs steps on one instance of it, and reports what each step did. */
+/**
+ * Loads a state machine for `checkMachine`, runs steps on one instance of it, and reports what each step did. A step is
+ * one action of a test, such as a command, a query or an advance of the clock (steps.ts).
+ */
 
 import { compileFunction } from 'node:vm';
 import { factoryArgumentOf } from '../../../base/machine-settings.ts';
@@ -86,8 +89,8 @@ export class Instance {
   }
 
   /**
-   * Takes a snapshot, restores it into a new state machine from `module`, and continues with that machine. Throws
-   * `Misuse` on failure.
+   * Takes a snapshot, and restores it into a new state machine that the factory `module` creates. Later steps run on
+   * the new machine. Throws `Misuse` on failure.
    */
   moveTo(module: Module): void {
     if (this.#machine.snapshot === undefined) return;

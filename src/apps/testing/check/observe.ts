@@ -6,8 +6,8 @@ import { show } from './show.ts';
 import type { Outcome } from './steps.ts';
 
 /**
- * Runs `call`, and returns its result in two forms. `answer` is complete, and is used to compare runs. `outcome` is for
- * display, and may be shortened.
+ * Runs `call`, and returns its result in two forms. `answer` is the full result, as hex or as the text of the error,
+ * and is used to compare runs. `outcome` is for display, and may be shortened.
  */
 export function observe(isTyped: boolean, call: () => Uint8Array | undefined): { outcome: Outcome; answer: string } {
   try {

@@ -115,8 +115,8 @@ const advance = (...choices: number[]): Arbitrary<Drawn> =>
   }));
 
 /**
- * Encodes a call. The bytes are copied, because they may be a view of Node's shared Buffer pool, and posting such a
- * view to the checking thread would copy the whole pool.
+ * Encodes a call. The bytes are copied, because they may be a view of Node's shared Buffer pool. Posting such a view to
+ * the thread that runs the steps would copy the whole pool.
  */
 const callOf = ({ name, bytesOf, textOf }: Source, input: unknown) => ({
   name,
@@ -142,8 +142,8 @@ function sequences({ commands, queries, canSnapshot }: Sources, length: number):
     ...among(WEIGHTS.restart, restarts),
   );
   const half = fc.array(step, { minLength: Math.ceil(length / 2), maxLength: Math.ceil(length / 2) });
-  // Every sequence has a restart in the middle. At its end, it runs each query once, and then advances the clock by ten
-  // years to fire the pending timers.
+  // If the machine can take snapshots, every sequence has a restart in the middle. At its end, a sequence runs each
+  // query once, and then advances the clock by ten years to fire the pending timers.
   return fc
     .tuple(half, fc.tuple(...restarts), half, fc.tuple(...asked, advance(3660 * DAY_MILLIS)))
     .map((parts) => parts.flat().map((drawn, position) => ({ ...drawn, index: position + 1 })));
@@ -151,7 +151,7 @@ function sequences({ commands, queries, canSnapshot }: Sources, length: number):
 
 /**
  * Yields `runs` sequences. Each sequence but the first uses a random subset of the commands, because commands that undo
- * each other can hide a fault.
+ * each other can hide a fault. For example, a list rarely grows long if a sequence has both `push` and `clear`.
  */
 export function* drawSequences(sources: Sources, length: number, runs: number, seed: number): Generator<Sequence> {
   const { commands } = sources;

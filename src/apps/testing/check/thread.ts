@@ -11,6 +11,7 @@ import type { Setup, TestCase } from './steps.ts';
 
 const setup: Setup = workerData;
 const exact = exactLoader(setup);
+// `quickLoader` needs one earlier load by `exactLoader`, which sets up globals (instance.ts).
 const module = await exact();
 const quick = quickLoader(setup);
 parentPort?.postMessage(describe(module));

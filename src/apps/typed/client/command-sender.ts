@@ -2,8 +2,8 @@
  * Sends a client's command calls to a typed state machine. Calls that wait at the same time, and have equal options,
  * are encoded together as one log entry.
  *
- * A byte-level state machine could mistake these bytes for one of its own commands. So the first calls of a client are
- * held back until a `describe` query has shown that the cluster runs a typed machine.
+ * A byte-level state machine could mistake such an entry for one of its own commands. So the first calls of a client
+ * are held back until a `describe` query has shown that the cluster runs a typed machine.
  */
 
 import { systemClock } from '../../../base/clock.ts';
@@ -21,7 +21,10 @@ import { describeMachine, resultOf } from './outcomes.ts';
  * batches, so the cluster can replicate one batch while it applies another.
  */
 const MAX_BATCH_CALLS = 256;
-/** The maximum encoding overhead of a call: the lengths of its name, key and input, and the kind of the command. */
+/**
+ * The maximum encoding overhead of a call: 6 bytes for the lengths of its name, key and input, and the 1 byte with
+ * which the whole log entry begins (see `encodeCalls`).
+ */
 const FRAMING_BYTES = 7;
 
 /** A call whose promise is not settled yet. */

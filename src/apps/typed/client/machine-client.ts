@@ -118,7 +118,8 @@ export interface MachineClient<Of extends MachineType> {
 const SERVICE = withMethods('a Client or a WorkerNode', 'propose', 'read');
 const NAME = matching('1 to 200 characters of ASCII without spaces', CALL_NAME);
 /**
- * Limits how many methods `byName` caches. Names may come from an application's users, and so be unlimited in number.
+ * Limits how many methods `byName` caches. An application may pass on names that its users supply, and the cache would
+ * then grow without bound.
  */
 const MAX_KEPT_METHODS = 256;
 const NO_OPTIONS = {};

@@ -19,7 +19,8 @@ export interface StateOptions extends CallOptions {
    */
   readonly path?: string | undefined;
   /**
-   * How many entries to skip. For a string or a byte array, how many characters or bytes to skip.
+   * How many entries of the object, array or other container at `path` to skip. For a string or a byte array, how many
+   * characters or bytes to skip.
    * @defaultValue 0
    */
   readonly from?: number;
@@ -55,8 +56,9 @@ export function stateQuery(options: StateOptions): Uint8Array {
 }
 
 /**
- * Reads a page of the live state, for inspection. Each page is linearizable, but pages are read separately: if entries
- * are deleted between two reads, the second read may skip some entries. `service` is a `Client` or a `WorkerNode`.
+ * Reads a page of the live state, for inspection. Each page is linearizable, but pages are read separately. If entries
+ * of a container are deleted between two reads, the second read may skip others. `service` is a `Client` or a
+ * `WorkerNode`.
  * @example const { value, next } = await readState(client, { path: 'accounts', limit: 20 });
  * @throws BAD_OPTION if nothing is at the path, or the machine is not typed. Also any error of `LogService.read`.
  */

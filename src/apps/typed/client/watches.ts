@@ -113,9 +113,9 @@ export class Watches {
 }
 
 /**
- * Makes the shared long poll for the watchers that get no long poll of their own, because `MAX_WAITING_READS` are open.
- * The worker cannot know which queries a change affects. So this poll returns after any change of the state, and all
- * those watchers then repeat their queries.
+ * Once `MAX_WAITING_READS` long polls are open, all further watchers share one long poll, which this function makes.
+ * The worker cannot know which queries a change affects. So the shared poll returns after any change of the state, and
+ * all those watchers then repeat their queries.
  */
 function anyChange(): ChangeRequest {
   let knownHash = NO_HASH;

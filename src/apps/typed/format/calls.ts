@@ -73,8 +73,8 @@ export const OUTCOME = {
 } as const;
 
 /**
- * Returns true if an outcome with this status holds an error message. Such a message may quote an error of Node.js or
- * a source line, so it may differ between workers.
+ * Returns true if an outcome with this status holds an error message that may differ between workers, because it may
+ * quote an error of Node.js or a source line. For `invalid`, these are the messages in the list of `InputIssue`.
  */
 export const hasErrorMessage = (status: number): boolean => status === OUTCOME.failed || status === OUTCOME.invalid;
 

@@ -68,12 +68,15 @@ export interface CommandContext<
   readonly now: number;
   /** The index of this log entry. Calls that were batched into one entry have the same index. */
   readonly index: number;
-  /** Returns a number in [0, 1), the same on every worker, as `Math.random()` does here. Never use it for secrets. */
+  /**
+   * Returns a number in [0, 1) that is the same on every worker. Within a command, `Math.random()` behaves the same
+   * way. Never use the number for secrets.
+   */
   random(): number;
   /**
    * Sets a timer that runs the handler `name` once, when `millis` have passed on the log's clock. The handler may be in
-   * `timers` or in `commands`. The name and the input are checked when the timer is set. The compiler checks them too,
-   * if `timers` comes before `commands` in the definition.
+   * `timers` or in `commands`. The name and the input are checked when the timer is set. TypeScript checks them too,
+   * if `timers` is written above `commands` in the machine's definition.
    */
   after<Name extends keyof Timers & string>(
     millis: number,
@@ -243,8 +246,8 @@ export interface MachineDefinition<
   /**
    * The named logs to which commands emit events. The logs exist as soon as the code is deployed. Clients cannot append
    * to them, delete them, or become their only writer with `acquire`.
-   * @defaultValue none: commands may emit any event to any log, unchecked. The machine owns each log whose first record
-   * it has written.
+   * @defaultValue none: commands may emit any event to any log, unchecked. The limits on clients then apply to each log
+   * whose first record is an event of the machine.
    */
   readonly events?: Events;
   /** Commands that only timers run. No client can call them. */

@@ -5,8 +5,8 @@
  * A probe is a query that runs one handler on a copy of the state, and then undoes its changes. So the old and the new
  * code can be given the same calls, and a call that fails only with the new code reveals a bug.
  *
- * A probe that repeats a recent call leaves out that call's idempotency key. With the key, the state machine would
- * return the stored outcome of the original call, and the handler would not run.
+ * Most probes repeat a recent call. They leave out that call's idempotency key, because with the key the state machine
+ * would return the stored outcome of the original call, and the handler would not run.
  */
 import { crc32 } from 'node:zlib';
 import type { MachineRuntime } from '../../../node/machine/code.ts';
@@ -24,7 +24,7 @@ import {
 
 /** The most probes for one handler, so that a frequently called handler does not crowd out the others. */
 const PROBES_PER_NAME = 8;
-/** The most inputs that are guessed for each query; see `guessesFrom`. */
+/** The most inputs that are guessed for each query handler; see `guessesFrom`. */
 const MAX_GUESSES = 32;
 
 /**
@@ -79,9 +79,9 @@ export const probesFor: MachineRuntime['probesFor'] = async (recent, read) => {
     const { status } = await ask(query);
     if (status === OUTCOME.returned || status === OUTCOME.refused) probes.push(query);
   }
-  // Queries are not in the log, so a worker that was restarted with the new code may have seen none. Their inputs are
-  // therefore also guessed from recent commands, since queries tend to ask about the ids that commands have used.
-  // For each query, keep the first guess for which the handler returns something other than null or undefined.
+  // `recent.queries` may be empty: queries are not in the log, so a worker that has just been restarted has seen none.
+  // Therefore also guess inputs from recent commands, since queries tend to ask about the ids that commands have used.
+  // For each query handler, keep the first guess for which it returns something other than null or undefined.
   const { queries } = decodeValue((await ask(Uint8Array.of(TYPED_QUERY.describe))).value) as MachineDescription;
   const guesses = guessesFrom(commands);
   for (const name of queries)

@@ -6,10 +6,10 @@ import { encodeValue } from '../values/index.ts';
 import { TYPED_QUERY } from './calls.ts';
 
 /**
- * What a rollback does with one call, that is, with a command or timer that has taken effect since the migration.
+ * What a rollback does with one call. A call is one run of a command or timer that took effect after the migration.
  * - `replayed`: the old code runs the call again, with the same result, events and timers.
- * - `differs`: the old code runs the call again, but its input, result, events or timers differ. The state gets the old
- *   code's changes. The results, events and timers of the first run stay as they were.
+ * - `differs`: the old code runs the call again, but the validated input, the result, the events or the timers differ.
+ *   The state gets the old code's changes. The results, events and timers of the first run stay as they were.
  * - `lost`: the old code cannot run the call, so its changes to the state are lost.
  * - `stranded`: a pending timer that the old code cannot run. The timer stays, and fails when it is due.
  */
@@ -55,8 +55,8 @@ export interface KeptStateStats {
   /** The file and hash of the bundle that last ran on this state. Null if the machine does not run in a cluster. */
   readonly code: { readonly file: string; readonly hash: string } | null;
   /**
-   * When the state will be dropped, by the log's clock. Null right after the migration: the period for which the state
-   * is kept starts only when the leader's next `expire`, an internal command, is applied.
+   * When the state will be dropped, by the log's clock. Null right after the migration, because the state's lifetime
+   * starts to count only when the next `expire` is applied. That is an internal command, which the leader proposes.
    */
   readonly untilMillis: number | null;
   /** The size of the kept state and its recorded calls. */
@@ -87,7 +87,8 @@ export interface RollbackAnswer<Input = Uint8Array> {
 
 /**
  * The input of the query `approvedPlan`: the report of a planned rollback, which the operator has accepted. The query
- * fails if the rollback would now cause a kind of loss or difference that is not in `groups`. The counts may grow.
+ * fails if the rollback would now cause a kind of loss or difference that is not in `groups`. It does not fail if a
+ * group has merely gained more calls.
  */
 export type ApprovedPlan = Omit<RollbackReport, 'calls'>;
 

@@ -64,6 +64,7 @@ function builtIns(): Set<object> {
 }
 
 function freeze(object: object): void {
+  // `fixed` omits the property that a polyfill of `Temporal` must still be able to overwrite, if `object` has one.
   const fixed = Reflect.ownKeys(object).filter((key) => key !== POLYFILLED.get(object));
   const keys = fixed.filter((key) => Object.getOwnPropertyDescriptor(object, key)?.writable);
   for (const key of keys) if (isOverridden(object, key)) allowOverriding(object, key);
@@ -85,8 +86,8 @@ function freeze(object: object): void {
  * which may be none. `freeze` then seals the object, and makes its other properties read-only one by one.
  */
 function openKeysOf(object: object): readonly Key[] | null {
-  // `Object.freeze` on anything in the prototype chain of arrays or typed arrays makes storing an item ten times slower
-  // in V8. That chain includes `Object.prototype`.
+  // In V8, storing an item in an array or a typed array becomes ten times slower if `Object.freeze` was called on
+  // anything in its prototype chain. That chain includes `Object.prototype`.
   if (object === Object.prototype) return [];
   // Redefining `constructor` or `Symbol.iterator` would turn off V8's fast `map`, `slice` and spread.
   if (object === Array.prototype) return ['constructor', Symbol.iterator];
@@ -94,6 +95,7 @@ function openKeysOf(object: object): readonly Key[] | null {
   // Generators and subclasses that were compiled to ES5 assign `constructor` and `Symbol.iterator`. `allowOverriding`
   // cannot be used, because its accessors would turn off V8's fast iteration.
   if ([ITERATOR, Function.prototype, ...EXTENDED].includes(object)) return ['constructor', Symbol.iterator];
+  // `Object.freeze` would keep a polyfill from overwriting `Intl.DateTimeFormat` (see `POLYFILLED`).
   if (object === Intl) return [];
   if (object === Error) return ['stackTraceLimit', 'prepareStackTrace'];
   // @js-temporal/polyfill replaces these two methods as soon as it is imported.

@@ -46,13 +46,14 @@ const USE_NOW = 'use context.now in a command';
 
 /**
  * The made-up times that libraries get. They are chosen so that a result that depends on the clock is likely to differ
- * between them. They lie in 1970 and 2200, before and after the dates of most programs. They differ in every field
- * (year, month, hour and so on), and only the second is in summer.
+ * between them. One lies in the winter of 1970 and the other in the summer of 2200, before and after the dates of most
+ * programs. They differ in every field (year, month, hour and so on).
  */
 const DISTANT_TIMES = [0, Date.UTC(2200, 6, 20, 13, 31, 41, 501)];
 /**
- * A stack trace shows who has read the clock: the user's code or a library. Only this many reads are traced, because a
- * trace costs more than the library's own work, such as parsing a date.
+ * A stack trace shows who has read the clock: the user's code or a library. `withoutClockOrRandomness` traces only this
+ * many reads, and treats later reads as those of a library. A trace costs more than the library's own work, such as
+ * parsing a date.
  */
 const MAX_TRACED_READS = 8;
 
@@ -106,7 +107,7 @@ export function withoutClockOrRandomness<Result>(
   try {
     const result = within(what, work);
     if (clock.reads === 0) return result;
-    clock.reads = MAX_TRACED_READS;
+    clock.reads = MAX_TRACED_READS; // Turns tracing off for the repeated runs.
     for (const millis of DISTANT_TIMES.slice(isLogged ? 1 : 0)) {
       clock.millis = millis;
       clock.draws = 0;
@@ -143,9 +144,9 @@ function readMadeUp(what: string): MadeUpClock {
 }
 
 /**
- * Returns a made-up random number. The run at the second of the DISTANT_TIMES gets about `1 - x` where the other runs
- * get `x`. For example, its first number is almost 1 instead of 0. A result that depends on the numbers is therefore
- * likely to differ between the runs.
+ * Returns a made-up random number. The run whose clock shows the year 2200 gets about `1 - x` where the other runs get
+ * `x`. For example, its first number is almost 1 instead of 0. A result that depends on the numbers is therefore likely
+ * to differ between the runs.
  */
 function madeUpRandom(): number {
   const clock = readMadeUp('Math.random()');

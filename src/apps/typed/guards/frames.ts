@@ -1,6 +1,7 @@
 /**
- * Parses stack traces for the determinism guards, which replace functions such as `Date.now` in a state machine. A
- * guard needs to know whether the user's code or a library has called it, and which line to name in its error.
+ * Parses stack traces for the determinism guards, which replace functions such as `Date.now` in a state machine. When a
+ * guard is called, it creates an Error to get a stack trace. The trace shows whether the caller is the user's code or a
+ * library, and which line the guard should name in its message.
  */
 import { fileURLToPath } from 'node:url';
 

@@ -3,14 +3,14 @@
  * differ between workers. This file tracks the scope, which says what part of the user's state machine is running. It
  * also has the helpers that install guards. A guard acts only inside a scope; outside, the original function runs.
  *
- * The other files of this folder guard the clock and randomness, the time zone and the locale, and freeze the built-in
- * objects. runtime/determinism.ts installs them all. In this folder, a refusal is the error that a guard throws. It is
- * not the `Refusal` that a handler throws.
+ * The other files of this folder guard the clock, randomness, the time zone and the locale, and they freeze the
+ * built-in objects. runtime/determinism.ts installs all guards. In this folder, a refusal is the error that a guard
+ * throws. It is not the `Refusal` that a handler throws.
  */
 import type { EntryContext } from '../../../node/machine/contract.ts';
 import { callerIn, placeOf, tracedError } from './frames.ts';
 
-/** For a command, the log entry that is being applied. For other code, a name for error messages, such as "a query". */
+/** The scope of a command is its log entry. Any other scope is a name for error messages, such as "a query". */
 type Scope = EntryContext | string;
 
 export type Method = (this: unknown, ...parameters: unknown[]) => unknown;

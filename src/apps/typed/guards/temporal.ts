@@ -24,8 +24,8 @@ export function temporalPrototypes(ofClasses: RegExp): object[] {
 }
 
 /**
- * The properties that a polyfill overwrites, as a map from the object to the property's name. They stay writable when
- * the other built-ins are frozen.
+ * The properties that a polyfill overwrites. Each entry is an object and the name of one of its properties. These
+ * properties stay writable when the other built-ins are frozen.
  */
 export const POLYFILLED = new Map<object, string>([
   [globalThis, 'Temporal'],
@@ -44,7 +44,7 @@ export function removePolyfill(): void {
   originals ??= Array.from(POLYFILLED, ([owner, key]) => [owner, key, Reflect.get(owner, key)]);
   for (const [owner, key, value] of originals) {
     if (owner === globalThis && value === undefined) Reflect.deleteProperty(owner, key);
-    // Define the property even if its value is undefined. A polyfill could not add it once the object is frozen.
+    // Define the property even if its value is undefined, because a polyfill could not add it once `owner` is frozen.
     else Object.defineProperty(owner, key, { value, writable: true, configurable: true });
   }
 }

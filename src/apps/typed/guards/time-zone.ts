@@ -26,12 +26,14 @@ const OFFSET = /:\d[^+-]{0,64}([+-]\d+(?::\d+)?)/;
 const { parse, UTC } = Date;
 
 /**
- * Like `Date.parse`, but treats a text without a time zone as UTC. It finds the text's zone, or takes UTC, and makes
- * sure that the text ends with that zone. V8 uses the last zone in a text, so it never falls back on the host's zone.
- * Even if the patterns above find the wrong zone, the result is therefore the same on all hosts.
+ * Like `Date.parse`, but treats a text without a time zone as UTC.
+ *
+ * V8 uses the last zone in a text, and falls back on the host's zone only if there is none. So this function passes on
+ * only texts that end with a zone: the one that the patterns above find in the text, or else UTC. Even if the patterns
+ * find the wrong zone, the result is the same on all hosts.
  */
 function parseInUtc(given: string): number {
-  const [text = ''] = given.split('\0', 1); // V8 reads no further.
+  const [text = ''] = given.split('\0', 1); // V8's date parser stops at a NUL character.
   const iso = ISO_TIME.exec(text);
   const time = iso ? parse(iso[1] ? text : `${text}Z`) : ISO_DATE.test(text) ? parse(`${text}T00:00Z`) : Number.NaN;
   if (!Number.isNaN(time)) return time;

@@ -50,12 +50,13 @@ async function codeOf(machine: unknown): Promise<Release> {
 async function releaseOfDefinition(machine: object): Promise<Release> {
   const origin = originOf(machine) ?? refuse(`it was not made by defineMachine; ${BY_URL}`);
   const { path, stamp, calls } = origin;
-  // The stamp is the file's modification time and size when `defineMachine` ran, or empty if it was unreadable.
+  // `stamp` is the file's modification time and size when `defineMachine` ran, or empty if the file was unreadable.
   if (stamp === '') throw wrongPlace(null, 'the state machine was not defined in a readable file');
   const module = pathToFileURL(path);
   const bundle = await bundleModule(module);
   if (stampOf(path) !== stamp) refuse(`${path} has changed since this process loaded it; restart the process`);
-  // Workers run the machine that the module exports. If the module defined several, they might run the wrong one.
+  // `calls` has one item for each place in the module that defined a machine. Workers run the machine that the module
+  // exports. With several machines, that might not be `machine`.
   if (calls.size > 1) refuse(`${path} defines ${calls.size} state machines; give each a module of its own`);
   return { module, bundle };
 }

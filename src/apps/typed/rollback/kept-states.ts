@@ -1,10 +1,10 @@
 /**
  * Keeps what a typed state machine needs to roll back a migration.
  *
- * Before each migration, a snapshot of the user's state is kept here. Every command or timer that takes effect
- * afterwards is recorded; such a recording is called a "run" (trace.ts). To roll back, the old code restores the kept
- * state and replays the runs (runtime/roll-back-state.ts). Kept states expire after `rollback.keepMillis`, through the
- * `expire` command, which service.ts proposes.
+ * Before each migration, a snapshot of the user's state is kept here. Afterwards, every "run" is recorded (trace.ts). A
+ * run is one execution of a command or timer that takes effect. To roll back, the old code restores the kept state and
+ * replays the runs (runtime/roll-back-state.ts). A kept state expires after `rollback.keepMillis`. It is then dropped
+ * by the `expire` command, which service.ts proposes.
  *
  * All of this is replicated state, so it survives restarts and failovers. In a snapshot of the state machine, a header
  * (`HEAD`) comes first. Each kept state follows, as its snapshot pieces and then its runs.
@@ -61,7 +61,10 @@ class KeptState implements Expiring {
   sinceMillis: number | null = null;
   /** The state as the pieces of a snapshot, which need far less memory than a live `Store`. */
   readonly pieces: Uint8Array[] = [];
-  /** The encoded runs between this state's migration and the next. Latin-1 strings use less memory than Uint8Arrays. */
+  /**
+   * The encoded runs between this state's migration and the next. They are held as Latin-1 strings, which use less
+   * memory than Uint8Arrays.
+   */
   readonly runs: string[] = [];
   /** The number of runs that were not recorded because a limit was reached, by the name of the command or timer. */
   readonly unrecorded = new Map<string, number>();

@@ -1,10 +1,10 @@
 /**
  * How workers bundle and load a typed state machine.
  *
- * The results of a typed machine depend on the user's code, and also on the typed runtime in this package. All workers
- * must therefore switch to a new runtime at the same log entry. To achieve this, the last line of a bundle names the
- * runtime version. A package with a newer runtime thus makes a different bundle from the same source, and the switch
- * happens like any other deploy.
+ * The results of a typed machine depend on the user's code, and also on the typed runtime: this package's code in
+ * src/apps/typed. All workers must therefore switch to a new runtime at the same log entry. To achieve this, the last
+ * line of a bundle names the runtime version. A package with a newer runtime thus makes a different bundle from the
+ * same source, and the switch happens like any other deploy.
  */
 
 import type { MachineRuntime } from '../../../node/machine/code.ts';

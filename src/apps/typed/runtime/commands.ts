@@ -27,8 +27,9 @@ const MAX_OUTCOME_BYTES = 1024 * 1024;
  */
 const ENOUGH_RESULT_BYTES = 2.5 * 1024 * 1024;
 /**
- * Limits the total size of the error messages of one entry. The length of a message may differ between workers. If
- * messages counted towards `ENOUGH_RESULT_BYTES`, workers could defer different calls, so they have their own limit.
+ * Limits the total size of the error messages of one entry. Messages do not count towards `ENOUGH_RESULT_BYTES`,
+ * because workers could then defer different calls: a message may quote an error of Node.js, so its length may differ
+ * between workers.
  */
 const MAX_MESSAGE_BYTES = 256 * 1024;
 /** Replaces the error messages beyond `MAX_MESSAGE_BYTES`. */

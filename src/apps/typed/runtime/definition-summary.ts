@@ -72,8 +72,8 @@ function isDueToSettings(definition: ConfiguredDefinition, parts: Parts, old: De
   const { settings } = definition.context;
   if (encodeSettings(settings) === old.settings) return false;
   const oldSettings = decodeSettings(old.settings);
-  // The new settings may have a key that the old settings lack. If the old code knew that setting, it was unset, so try
-  // without it. If the setting is new in this code, it may be required, so also try with its new value.
+  // The new settings may have a key that the old settings lack. Either the old code knew that setting and it was unset,
+  // or only the new code knows it, and may require it. So try twice: without such keys, and with their new values.
   return [oldSettings, Object.freeze({ ...settings, ...oldSettings })].some((one) => {
     try {
       compare(configured(definition, one), parts, old);
@@ -91,8 +91,8 @@ function compare(definition: ConfiguredDefinition, parts: Parts, old: Definition
   const { migrated, defaults } = digestsOf(definition, parts);
   for (const [path, digest] of migrated) {
     const before = old.migrated.get(path) ?? digest;
-    // A migration that begins with `...state()` copies defaults into its result. So if the field equals its default in
-    // both the old and the new code, only the default has changed, which is allowed.
+    // A field's default is its value in `state()`, and a migration that begins with `...state()` copies it. So if the
+    // migrated field equals its default in both the old and the new code, only the default was edited. That is allowed.
     if (before === digest || (before === old.defaults.get(path) && digest === defaults.get(path))) continue;
     const advice = `first run \`scriptorium rollback ${parts.kept.kept.at(-1)?.version}\``;
     throw new Error(
@@ -105,8 +105,11 @@ function compare(definition: ConfiguredDefinition, parts: Parts, old: Definition
 }
 
 /**
- * Finds the first change between the `old` shape and the new `shape` that is not reflected in the `live` state. Returns
- * a description of that change, or null if there is none.
+ * Looks for an edit of `state()` that the live state does not reflect. Returns a description of the first such edit, or
+ * null if there is none.
+ * @param live - The value at `path` in the live state.
+ * @param old - The shape at `path` of what the old code's `state()` returns.
+ * @param shape - The same for the new code.
  */
 function findMissed(live: unknown, old: Shape, shape: Shape, path: string): string | null {
   const was = old instanceof Map ? OBJECT : old;

@@ -1,6 +1,7 @@
 /**
- * Collects the events that the running command emits, and appends them to their named logs when the command commits.
- * Everything that could reject an event is checked in `emit`, so that `commit` cannot fail.
+ * Collects the events that the running command emits. If its handler returns, `commit` appends them to their named
+ * logs. If the handler throws, `discard` drops them. Everything that could reject an event is checked in `emit`, so
+ * that `commit` cannot fail.
  */
 
 import { types } from 'node:util';
@@ -34,7 +35,10 @@ export class Events {
   checksum = 0;
   readonly #table: LogTable;
   readonly #schemas: EventSchemas | null;
-  /** The error message if a declared log is already used for something else; otherwise null. Not replicated. */
+  /**
+   * The error message if the machine declares a log that is already used for something else; otherwise null. This field
+   * is not part of the replicated state.
+   */
   #conflict: string | null = null;
   readonly #pending = new SmallMap<string, Pending>();
   #bytes = 0;
@@ -119,8 +123,8 @@ export class Events {
   }
 
   /**
-   * Returns the schema of a log, or null if the machine declares no events. Throws if the name is invalid or
-   * undeclared.
+   * Returns the schema of a log. Throws if the name is invalid, or if the machine declares logs but not this one. A
+   * machine without `events` may emit to any log, and the result is then null.
    */
   #schemaOf(log: string): EventSchemas[string] | null {
     const schema = typeof log === 'string' ? this.#schemas?.[log] : undefined;

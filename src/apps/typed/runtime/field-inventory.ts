@@ -6,16 +6,19 @@
 import { types } from 'node:util';
 import { type ContainerKind, stepTo } from '../values/kinds.ts';
 
-/** An object with more keys than this is treated as a dictionary, whose keys are data and not field names. */
+/** If an object has more keys than this, its keys are taken to be data, such as ids, and not field names. */
 const MAX_FIELDS = 100;
 /**
- * If a state has this many distinct field names, most of them must really be dictionary keys. The inventory then stops
- * counting, and reports no lost fields.
+ * If a state has this many distinct field names, most of them must really be data too. The inventory then stops
+ * recording names, and reports no lost fields.
  */
 const MAX_NAMES = 100_000;
 
 export class FieldInventory {
-  /** Describes the first NaN, invalid Date or `undefined` key of a Map, with its path; null if there is none. */
+  /**
+   * Describes the first invalid value, with its path; null if there is none. An invalid value is NaN, an invalid Date,
+   * or a Map that has the key `undefined`.
+   */
   invalid: string | null = null;
   /** The field names that have a value somewhere. The items of a container named `list` are recorded as `list[]`. */
   readonly #filled = new Set<string>();
@@ -34,8 +37,9 @@ export class FieldInventory {
    * Describes what this state seems to have lost in a migration, or returns null. There are two signs of a loss:
    *
    * - This state has an `invalid` value, although neither `before` nor `initial` has one.
-   * - A field is `undefined` wherever it occurs, and either `initial` gives it a value, or some field has lost all its
-   *   values. A field is exempt if it was `undefined` everywhere in `before` too, or is `undefined` in `initial`.
+   * - A field is `undefined` wherever it occurs in this state. That counts only with further evidence: `initial` gives
+   *   the field a value, or some field name (this or another) had values in `before` and has none now. It never counts
+   *   if the field is `undefined` somewhere in `initial`, or was already `undefined` wherever it occurred in `before`.
    *
    * @param before The inventory of the state before the migration.
    * @param initial The inventory of the state that the new code's `state()` returns.

@@ -2,10 +2,11 @@
  * The idempotency keys that a typed state machine remembers, each with the outcome of its first call. A key is never
  * forgotten early: when the table is full, calls with new keys are refused.
  *
- * Each key is stored as one record in a `Tail`, the class that holds the newest records of a named log. It packs them
- * into a few large buffers, which cost the garbage collector nothing. The timestamp that every such record has holds
- * the key's expiry time, not its creation time. So deploying code with a shorter `keepMillis` does not shorten the life
- * of existing keys. After its header, a record has:
+ * Each key is stored as one record in a `Tail`. That class is borrowed from the named logs, because it packs records
+ * into a few large buffers, which cost the garbage collector nothing.
+ *
+ * The header of a record has a timestamp. Here it holds the key's expiry time, not its creation time, so that deploying
+ * code with a shorter `keepMillis` does not shorten the life of existing keys. After its header, a record has:
  *
  *   the key:             `u16 length` and UTF-8
  *   the command's name:  `u8 length` and ASCII
@@ -24,11 +25,12 @@ import { decodeValue, encodeValue } from '../values/index.ts';
 import { copyBytes, utf8At, utf8Length, writeUtf8 } from '../values/text.ts';
 
 /**
- * A call's input is remembered in order to detect a key that is reused with different input. An input up to this size
- * is stored whole, because copying it is far cheaper than hashing it. It is hashed only in the rare case that its key
- * is used again, for the comparison. Of a longer input, only the hash (its "fingerprint") is stored.
+ * A call's input is remembered in order to detect a key that is reused with different input. An input above this size
+ * is stored only as a hash, its "fingerprint". An input up to this size is stored whole, because copying is far cheaper
+ * than hashing. Its fingerprint is computed only in the rare case that the key is used again.
  */
 const MAX_KEPT_INPUT_BYTES = 160;
+/** Stored in place of the input's length to say that a fingerprint follows. It is above MAX_KEPT_INPUT_BYTES. */
 const HASHED = 255;
 const FINGERPRINT_BYTES = 16;
 const OUTCOME_BYTES_PER_KEY = 256;

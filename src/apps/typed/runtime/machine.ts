@@ -117,7 +117,7 @@ export class TypedMachine implements BuiltInStateMachine {
 
   /**
    * Called when a new data blob is opened for out-of-line values. "Pack" is the former word for a data blob. The method
-   * cannot be renamed, because stored bundles use this name (see built-in-contract.ts).
+   * cannot be renamed, because bundles in existing logs and archives use this name (see built-in-contract.ts).
    */
   packOpened(dataBlob: number, entry: EntryContext): void {
     this.#parts.logs.dataBlobOpened(dataBlob, entry);
@@ -125,7 +125,7 @@ export class TypedMachine implements BuiltInStateMachine {
 
   /**
    * Called after a restore, which may put the cluster on hold: nothing expires and no timer fires until an operator
-   * releases the hold. Only the named logs need to be told, because the timers also obey their flag `isHeld`.
+   * releases the hold. Only the named logs are told. They keep the flag `logs.isHeld`, which also stops the timers.
    */
   clusterRestored(mark: RestoreMark, entry: EntryContext): void {
     this.#parts.logs.clusterRestored(mark, entry);

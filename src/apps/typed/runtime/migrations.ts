@@ -25,7 +25,10 @@ const CONTAINERS: Readonly<Record<string, string>> = {
 interface Inherited {
   readonly store: Store;
   readonly version: number;
-  /** The top-level fields of the old `state()`. They distinguish a new field from a field that a command deleted. */
+  /**
+   * The top-level fields of the old `state()`. If the stored state lacks a field, this list shows whether the field is
+   * new in the current code, or was deleted by a command.
+   */
   readonly fields: readonly string[];
 }
 
@@ -86,9 +89,11 @@ function migrate(old: Inherited, { version, migrations, context }: ConfiguredDef
     const migration: Migration = (before) => declared(before, context as never);
     steps.push(migration);
     // Each migration gets a fresh copy of the state from the store, so that its input is the same as if it were
-    // deployed alone. The copy can differ from the previous migration's result: an object that is in two places becomes
-    // two objects. `state` is already a fresh copy for the first migration, but only for one call, and `made` may call
-    // the migration again.
+    // deployed alone. The previous migration's result would not do: an object that it has in two places becomes two
+    // objects in a copy.
+    //
+    // `unused` saves one copy, since `state` is already a fresh copy for the first migration. It can be used only once,
+    // and `made` may call the migration again.
     const unused = to === from + 1 ? [state] : [];
     ({ state, store } = made(`the migration to version ${to}`, () =>
       migration((unused.pop() ?? store.copy()) as never),

@@ -18,7 +18,10 @@ export interface Origin {
   readonly path: string;
   /** The file's stamp (see `stampOf`) when `defineMachine` was called. It shows whether the file was edited since. */
   readonly stamp: string;
-  /** The `line:column` of each call in that file that has defined a machine. The set grows while the module runs. */
+  /**
+   * The places in that file, as `line:column`, at which a machine was defined. The set grows while the module runs. Its
+   * size shows whether the file defines more than one machine.
+   */
   readonly calls: ReadonlySet<string>;
 }
 
@@ -59,7 +62,8 @@ export function stampOf(path: string): string {
  * 2. the top level of the module, which is the wanted frame;
  * 3. the module's loader, which is Node.js or a test runner in `node_modules`.
  *
- * So cut the stack off at the first frame of Node.js, and take the outermost frame that is not in `node_modules`.
+ * So ignore the first frame of Node.js and all frames beyond it. Of the rest, take the outermost frame that is not in
+ * `node_modules`.
  */
 function siteOfModule(stack: readonly NodeJS.CallSite[]): NodeJS.CallSite | undefined {
   const end = stack.findIndex((site) => site.isAsync() || site.getFileName()?.startsWith('node:'));

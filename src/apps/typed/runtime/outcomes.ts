@@ -1,6 +1,6 @@
 /**
  * Turns what a user's schema or handler returns or throws into an outcome: the status and encoded value that the client
- * gets for its call. The outcomes of commands are replicated results, so they must not depend on the host.
+ * gets for its call. Every worker must compute the same outcome for a command, whichever computer it runs on.
  */
 import { types } from 'node:util';
 import type { InputIssue } from '../../../base/errors.ts';
@@ -46,9 +46,11 @@ export function checkInput({ schema }: Handler, name: string, input: unknown): u
 }
 
 /**
- * Runs a schema on a value, and returns its output or its issues. Throws if the schema is async. Also throws if a check
- * in the schema has thrown, or has done something that the guards of determinism.ts forbid, such as calling `fetch`.
- * It does so even if the schema library caught that error.
+ * Runs a schema on a value, and returns the schema's output or the issues that it found. Throws in three cases:
+ * - The schema is async.
+ * - A check in the schema has thrown.
+ * - A check has done something that the guards of determinism.ts refuse, such as calling `fetch`. This counts even if
+ *   the schema library caught the guard's error.
  */
 export function verdictOf(schema: NonNullable<Handler['schema']>, name: string, value: unknown) {
   const refusals = refusalCount();
@@ -98,7 +100,7 @@ export function outcomeOfThrown(thrown: unknown, name: string, maxBytes: number)
 export function describeThrown(thrown: unknown): string {
   const text = textOf(thrown).slice(0, MAX_ERROR_CHARACTERS);
   try {
-    // Report no file and line for a stack overflow, because where the stack overflows depends on the host.
+    // Report no file and line for a stack overflow, because the place of the overflow can differ between workers.
     if (!(types.isNativeError(thrown) || thrown instanceof DOMException) || text.includes('Maximum call stack'))
       return text;
     const place = placeOf(thrown);

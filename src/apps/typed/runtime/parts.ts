@@ -1,8 +1,8 @@
 /**
  * Holds the parts of a typed state machine's replicated state: the user's state (`store`), timers, idempotency keys,
- * named logs, and the states kept from before migrations. The class computes one digest for these parts, and writes and
- * restores their snapshot. Migrations and rollbacks also start in `restore`, because a code upgrade works by restoring
- * the old code's snapshot into the new code.
+ * named logs, and the kept states, which are the states from before migrations. The class computes one digest for these
+ * parts, and writes and restores their snapshot. Migrations and rollbacks also start in `restore`, because a code
+ * upgrade works by restoring the old code's snapshot into the new code.
  *
  * A snapshot is a sequence of byte arrays, called pieces:
  * 1. `u32 MAGIC`, `u8` runtime version, the machine's name, `u32` version of the state, `u32` checksum of the events.
@@ -36,7 +36,7 @@ export class Parts {
   readonly kept: KeptStates;
   store: Store;
   /**
-   * Describes a likely mistake in how this code has converted the restored state, such as a field that was renamed
+   * A description of a likely mistake in this code's migration of the restored state, such as a field that was renamed
    * without a migration. If it is not null, the deploy is refused. It is not part of the replicated state.
    */
   misfit: string | null = null;
@@ -84,7 +84,7 @@ export class Parts {
   /**
    * Restores a snapshot. A state of a lower version than this code's is migrated, and a state of a higher version is
    * rolled back. If this code cannot use the snapshot's state, throws an error that names the remedy.
-   * @param change Given if this restore is part of a code upgrade, so that the previous code has made the snapshot.
+   * @param change Given only if this restore is part of a code upgrade. The previous code has then made the snapshot.
    */
   restore(pieces: Iterable<Uint8Array>, change?: CodeChange): void {
     const iterator = pieces[Symbol.iterator]();

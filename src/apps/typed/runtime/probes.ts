@@ -28,8 +28,11 @@ export function timerProbes({ timers }: Parts): CallOutcome {
 }
 
 /**
- * Runs a probe, and returns its outcome. The probe fails if the handler returns NaN or stores NaN in the state. NaN is
- * often the only sign that the code uses a missing field, because arithmetic on `undefined` does not throw.
+ * Runs a probe, and returns its outcome. If the handler returns, the outcome's value is not the result itself, but a
+ * boolean: true unless the result is null or undefined.
+ *
+ * The probe fails if the handler returns NaN or stores NaN in the state. NaN is often the only sign that the code uses
+ * a missing field, because arithmetic on `undefined` does not throw.
  */
 export function answerProbe(definition: ConfiguredDefinition, parts: Parts, probe: Probe): CallOutcome {
   const { of, name, input } = probe;

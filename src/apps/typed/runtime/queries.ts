@@ -19,7 +19,11 @@ import type { ConfiguredDefinition } from './settings.ts';
  */
 const MAX_ANSWER_BYTES = MAX_RESULT_BYTES - 1024;
 
-/** Tells `withoutClockOrRandomness` how to compare two answers, and that answers do not become replicated state. */
+/**
+ * Options for `withoutClockOrRandomness`. If a query has used the clock or randomness, that function runs the query
+ * again with other times and random numbers, and compares the answers with `isSame`. `isLogged` is false, because
+ * answers do not become replicated state.
+ */
 const ANSWERS = {
   isSame: (one: CallOutcome, other: CallOutcome) =>
     one.status === other.status && Buffer.compare(one.value, other.value) === 0,
@@ -69,7 +73,8 @@ export function checkTimers(definition: ConfiguredDefinition, { timers }: Parts)
  * Throws if a timer's input does not match the handler's schema.
  *
  * A schema may use the clock or randomness. That works when the timer fires, because a log entry is then being applied.
- * Here it throws, which `refusalCount` reveals. Such a failure says nothing about the input, so the input is accepted.
+ * Here there is no entry, so the guards (determinism.ts) refuse such a use: they throw, and `refusalCount` rises. That
+ * error says nothing about the input, so the input is accepted.
  */
 function checkInput(handler: Handler, name: string, input: Uint8Array): void {
   const refusals = refusalCount();

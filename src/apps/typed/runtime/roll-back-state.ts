@@ -1,7 +1,7 @@
 /**
- * Rolls back a migration. The old code takes the state that was kept from before the migration, and replays the
- * commands and timers that have taken effect since (see rollback/kept-states.ts). The result is a report that gives
- * each call a fate, such as replayed or lost (see format/rollback.ts).
+ * Rolls back a migration. The "old code" is the code from before the migration. It starts from the state that was kept
+ * at the migration, and replays the commands and timers that have taken effect since (see rollback/kept-states.ts). The
+ * result is a report that gives each call a fate, such as replayed or lost (see format/rollback.ts).
  *
  * The replay changes only the user's state. Events, timers and idempotency keys stay as they are, because clients have
  * already seen them or rely on them.
@@ -40,8 +40,8 @@ const COMPARED = ['input', 'result', 'events', 'timers'] as const;
 type Verdict = Pick<RollbackGroup, 'fate' | 'why'>;
 
 /**
- * Removes from `kept` the state that has this code's version, and returns it. Throws if there is no such state. `from`
- * is the version of the current state, for the error message.
+ * Removes from `kept` the state that has the same version as the old code, and returns it. Throws if there is none.
+ * @param from - The version of the current state, for the error message.
  */
 export function rollbackTargetOf({ version }: ConfiguredDefinition, from: number, kept: KeptStates): RollbackTarget {
   const past = kept.take(version);
@@ -79,7 +79,7 @@ export function rollBackState(
     const verdict = replay(definition, past.store, run);
     tally(name, verdict);
     if (verdict.fate !== 'replayed') calls.push({ name, ...verdict, index, key, input: new Uint8Array(input) });
-    // Record the call again for the state that is kept from an even earlier migration, if there is one.
+    // If a state from an even earlier migration is kept, a rollback to that state must replay this call too.
     if (verdict.fate !== 'lost') kept.record(run);
   }
   for (const [name, count] of past.unrecorded)
@@ -100,8 +100,9 @@ export const describeKept = ({ version }: ConfiguredDefinition, { kept, last }: 
   outcomeOf(OUTCOME.returned, { version, kept, last } satisfies RollbackAnswer);
 
 /**
- * Throws if loading the state with this code has caused a rollback that affects any calls. The dry run of an ordinary
- * deploy calls this, so that a worker that is started with outdated code cannot undo what clients have done.
+ * Throws if a rollback that affects any calls has just run. `fresh` is the report of such a rollback, which happens
+ * when code loads a state of a newer version than its own. The dry run of an ordinary deploy makes this check, so that
+ * a worker that is started with outdated code cannot undo what clients have done.
  */
 export function checkNothingUndone({ fresh }: KeptStates): void {
   if (fresh === null || fresh.groups.length === 0) return;
@@ -131,8 +132,8 @@ function replay(definition: ConfiguredDefinition, store: Store, run: Run): Verdi
   entry.seed = run.seeds[0] ?? 0;
   const trace = new Trace(entry);
   // `after` and `emit` have no effect in a replay. But in the original run they validated their arguments with schemas,
-  // which may have drawn random numbers. The handler must draw the same numbers afterwards as it did then, so `skip`
-  // sets the random seed to the value that was recorded after the original call.
+  // which may have drawn random numbers. The handler must go on to draw the same numbers as in that run. So `skip` sets
+  // the random seed to the value that it had when the same `after` or `emit` returned in the original run.
   const skip = (): void => {
     entry.seed = run.seeds[trace.seeds.length] ?? entry.seed;
   };

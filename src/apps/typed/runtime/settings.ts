@@ -12,7 +12,7 @@ import { describeIssues, issuesOf, verdictOf } from './outcomes.ts';
 
 /** A definition together with the settings that it runs with. */
 export interface ConfiguredDefinition extends CheckedDefinition {
-  /** The context that `state`, migrations and queries receive. */
+  /** The context that the definition's `state` function, its migrations and its queries receive. */
   readonly context: { readonly settings: MachineSettings };
 }
 

@@ -1,5 +1,6 @@
 /**
- * A service that adds to a worker's status which typed state machine is running, and how often each command was called.
+ * A service that adds two things to a worker's status: which typed state machine is running, and how often each command
+ * was called.
  */
 import { formatCount } from '../../../base/format.ts';
 import type { ServiceStatus } from '../../../net/status/services.ts';

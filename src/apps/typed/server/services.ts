@@ -18,8 +18,9 @@ import { FIRE_TIMERS, FIRED } from '../timers/format.ts';
 import { type TimersReport, type TimersStatus, timersStatus, updateTimersAlarms } from '../timers/status.ts';
 
 /**
- * Timers stop firing when this share of the worker's memory is used. Commands are refused earlier, at `FULL_SHARE`.
- * Timers may go on beyond that because they often free memory, but not much further, because they can also consume it.
+ * Timers stop firing when this share of the worker's memory is used, about 83%. Commands are already refused at
+ * `FULL_SHARE`, 75%. Timers get a higher limit because they often free memory, but only a little higher because they
+ * can also consume it.
  */
 const MAX_MEMORY_SHARE = FULL_SHARE + (1 - FULL_SHARE) / 3;
 /** One entry fires a limited number of timers. When more are overdue, this many entries are proposed together. */
@@ -89,8 +90,8 @@ export function timersService(worker: BuiltInContext): Service {
   return {
     applied(report: TimersReport | undefined) {
       timers = report;
-      // While timers wait for named logs to be flushed, no wake-up is needed. The flush ends with a log entry, and
-      // applying that entry causes a new report.
+      // `mustWait` means that no timer may fire until records of named logs have been flushed. No wake-up is needed
+      // then: the flush ends with a log entry, and applying that entry calls this hook again.
       worker.wakeAt(timers?.mustWait === true ? null : (timers?.nextMillis ?? null));
     },
     wake: () =>

@@ -6,8 +6,8 @@ import type { Timer } from './queue.ts';
 const { bytes, flag, nullable, repeated, struct, tagged, u32, u64 } = codec;
 
 /**
- * The code for the kind of command that the leader proposes when a timer is due. The command has no content. It fires
- * the timers that are due at its log entry's timestamp, so it does no harm if it is proposed too early or twice.
+ * The byte that identifies the command which the leader proposes when a timer is due. The command has no content. It
+ * fires the timers that are due at its log entry's timestamp, so it does no harm if it is proposed too early or twice.
  */
 export const FIRE_TIMERS = 201;
 
@@ -25,7 +25,7 @@ export const FIRED = struct({
     (millis) => millis || null,
     (millis) => millis ?? 0,
   ),
-  /** How many attempts have ever failed. */
+  /** How many attempts to run a timer have ever failed. */
   failed: u64,
   /** True if no timer may fire until records of named logs have been flushed to a data blob. */
   mustWait: flag,
@@ -40,10 +40,10 @@ const TEXT = bytes(u32).convert(
 /**
  * The first piece of the timers' part of a snapshot.
  * - `set`: how many timers were ever set.
- * - `failed`: how many attempts have ever failed.
+ * - `failed`: how many attempts to run a timer have ever failed.
  * - `count`: how many timers follow in the snapshot.
- * - `suspects`: normally 0. After an entry that fired timers has crashed the machine and was skipped, this many timers
- *   fire one per log entry, to show which of them causes the crash (table.ts).
+ * - `suspects`: normally 0. If an operator has skipped a log entry that crashed the machine, the timers that were due
+ *   are suspects. They fire one per entry, to show which of them causes the crash (table.ts). This many are left.
  */
 export const HEAD = tagged(
   VERSION,

@@ -32,8 +32,8 @@ export interface TimersStatus extends TimerStats {
 }
 
 /**
- * What the state machine reports to the timers service. `mustWait` means that no timer fires until records of named
- * logs have been flushed to a data blob.
+ * What the state machine reports to the worker's service that fires the timers. `mustWait` is set while too many
+ * records of named logs wait to be flushed to a data blob. No timer fires during that time.
  */
 export type TimersReport = TimerStats & { readonly mustWait?: true };
 

@@ -5,10 +5,10 @@
  * A command sets and cancels timers with `after` and `cancel`. These changes take effect only if the command succeeds.
  * Before the calls of an entry run, `fireDue` runs the timers that are due. A timer whose handler throws is retried
  * with growing pauses. After `MAX_ATTEMPTS` failures the timer is given up: it no longer fires, but stays in the table
- * until an operator retries or drops it.
+ * until an operator retries or drops it (`resolve`).
  *
  * queue.ts orders the timers, format.ts encodes them, and status.ts reports on them. When the log is idle,
- * ../server/services.ts proposes an entry to make them fire.
+ * ../server/services.ts proposes a `FIRE_TIMERS` command, only so that there is an entry at which due timers fire.
  */
 import { ByteReader } from '../../../wire/byte-reader.ts';
 import { ByteWriter } from '../../../wire/byte-writer.ts';
@@ -27,7 +27,10 @@ const MAX_MESSAGE_LENGTH = 500;
 /** A timer is given up after this many attempts. The pauses between them double from 1 s, and add up to 511 s. */
 const MAX_ATTEMPTS = 10;
 const FIRST_PAUSE_MILLIS = 1000;
-/** The limits of one page of failed timers: their number, the size of one input, and the size of all inputs. */
+/**
+ * The limits of one answer of `failedPage`. The page ends when it has `timers` timers, or when their inputs exceed
+ * `bytes` in total. A timer whose input is larger than `inputBytes` is listed without its input.
+ */
 const LISTED = { timers: 400, inputBytes: 64 * 1024, bytes: 1024 * 1024 };
 const PIECE_BYTES = 256 * 1024;
 
@@ -42,11 +45,14 @@ export class TimerTable {
   /** How many attempts have ever failed. */
   #failed = 0;
   /**
-   * Above 0 during the search for a timer that hung or crashed the state machine (see `skipped`). It counts the timers
-   * that are still under suspicion. As long as there are any, each entry fires only one timer.
+   * How many due timers are suspected of having hung or crashed the state machine (see `skipped`). Normally 0. While
+   * there are suspects, each entry fires only one timer, so that the guilty timer can be identified.
    */
   #suspects = 0;
-  /** The handler and error of the last failure. `digest` omits it, because error texts vary by Node.js version. */
+  /**
+   * The handler's name and the error of the last failure. `digest` leaves this out of the timers' hash, because error
+   * texts vary by Node.js version.
+   */
   #lastFailure: string | null = null;
   /** The sum of the hashes of all timers, for `digest`. */
   #sum = 0;
@@ -54,8 +60,8 @@ export class TimerTable {
    * The running command's changes: each timer that it has set, and null for each that it has cancelled. The key is the
    * timer's id, or its sequence number if it has no id.
    *
-   * Only `commit` applies them to the queue. Inside a command, the stack may be so deep that any call overflows it, and
-   * an update of the queue that was interrupted in this way would corrupt the queue's binary heap.
+   * The changes reach the queue only in `commit`, after the command has returned. Inside a command, the stack may be so
+   * deep that any call overflows it. An overflow in the middle of an update would corrupt the queue's binary heap.
    */
   readonly #changes = new SmallMap<string | number, QueuedTimer | null>();
   #setByCommand = 0;

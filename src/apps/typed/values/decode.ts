@@ -93,7 +93,8 @@ export class ValueReader {
     const key = tag === TAG.utf8 ? this.#utf8(isName) : this.#primitive(tag);
     if (isName && typeof key !== 'string') throw malformed('a key that is no string');
     if (table.find(key) !== undefined || Object.is(key, -0)) throw malformed('a key twice, or the key -0');
-    // Using the name as a property key makes V8 intern it. All tables then share one string for it, which saves memory.
+    // Return the string that V8 interns when `key` is used as a property name. All tables with this key then share one
+    // string, which saves memory.
     return isName && !isIndex(key as string) ? Object.keys({ __proto__: null, [key as string]: 0 })[0] : key;
   }
 

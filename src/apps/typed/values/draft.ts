@@ -4,7 +4,7 @@
  * the node immediately, and the draft remembers how to undo the write.
  *
  * Drafts also keep the hash of their node up to date. A node consists of slots: properties, array items, or entries of
- * a Map or Set. Its hash is a sum with one addend for each slot, called the slot's *term*.
+ * a Map or Set. Each slot contributes one number, its *term*, and the node's hash is the sum of these terms.
  *
  * A slot is *opened* when it is written. It is also opened when an object is read from it, because the user's code may
  * then change that object. Opening saves the slot's old value, and subtracts its term from the hash.

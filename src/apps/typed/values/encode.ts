@@ -141,7 +141,7 @@ class Encoder extends ValueWriter {
   }
 }
 
-/** An encoder that is kept for reuse; undefined while it is in use. */
+/** An encoder that is kept for reuse, unless a large value has grown its buffer. Undefined while it is in use. */
 let idleEncoder: Encoder | undefined;
 
 /**

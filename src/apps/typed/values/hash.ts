@@ -2,10 +2,11 @@
  * The hash functions for the `Store` that holds a typed machine's state. Workers compare their states by the resulting
  * digest.
  *
- * The hash of a container is a sum with one addend for each entry. The addends are called terms here. So a change
- * updates the hash in constant time: it subtracts the old term (`sign` -1), and adds the new term (`sign` 1). A value
- * is hashed to 64 bits, and a key to 32. The 64 bits are two independent halves, which a processor can compute in
- * parallel.
+ * The hash of a container, such as an object or a map, is a sum with one term for each entry. So a change of one entry
+ * updates the hash in constant time: it subtracts the old term (`sign` -1), and adds the new term (`sign` 1).
+ *
+ * A value is hashed to 64 bits, and a key to 32. The 64 bits are two independent halves, which a processor can compute
+ * in parallel.
  *
  * The hash detects accidents, not attacks. Digests are stored and compared later, so any change to these functions is a
  * change of the stored format.
@@ -136,6 +137,7 @@ function timesPower(factor: number, base: number, exponent: number): number {
   return product;
 }
 
+// The inverses of the bases modulo PRIME (Fermat's little theorem). Multiplying by one divides by its base.
 const HIGH_INVERSE = timesPower(1, HIGH_BASE, PRIME - 2);
 const LOW_INVERSE = timesPower(1, LOW_BASE, PRIME - 2);
 

@@ -1,6 +1,6 @@
 /**
  * Defines plain data: the values that a typed state machine may have in its state, inputs and results. The encoder and
- * the store both classify and walk values with these functions, so they accept exactly the same values.
+ * the value store both classify and walk values with these functions, so they accept exactly the same values.
  */
 
 import { isDeepStrictEqual, types } from 'node:util';
@@ -12,8 +12,8 @@ export type ContainerKind = 'object' | 'dictionary' | 'array' | 'map' | 'set';
 export type Kind = ContainerKind | 'date' | 'bytes';
 
 /**
- * Saves the original Node.js functions. In a machine's thread, guards/drafts.ts replaces Node's exports with versions
- * that accept drafts.
+ * The original Node.js functions, saved when this module loads. In a machine's thread, guards/drafts.ts replaces Node's
+ * exports with versions that accept drafts.
  */
 const { isMap, isSet, isEqual } = { ...types, isEqual: isDeepStrictEqual };
 
@@ -22,8 +22,8 @@ export const hasProperties = (kind: Kind): boolean => kind === 'object' || kind 
 /** The deepest nesting of containers. */
 export const MAX_DEPTH = 128;
 /**
- * The most entries in one container. V8 limits a Map to 2 ** 24 keys, and this is just under half of that. The value
- * store indexes a container with a Map that keeps deleted keys for a while, so up to half of its keys may be stale.
+ * The most entries in one container: just under half of 2 ** 24, which is V8's limit for the keys of a Map. The value
+ * store indexes a container with a Map (nodes.ts), and up to half of that Map's keys may belong to deleted entries.
  */
 export const MAX_ENTRIES = 8_000_000;
 

@@ -1,9 +1,9 @@
 /**
  * The draft of an array: the proxy through which a handler reads and changes an array in the state.
  *
- * Each item is stored in a slot. A slot is *opened* before it may change: its old value is saved for an undo, and is
- * subtracted from the array's hash. When the command succeeds, each open slot is *settled*: its final value is stored
- * and added to the hash. See draft.ts.
+ * The array's node (`List` in nodes.ts) stores each item in a slot, and has a hash over all items. A slot is *opened*
+ * before it may change: its old value is saved for an undo, and is subtracted from the hash. When the command succeeds,
+ * each open slot is *settled*: its final value is stored and added to the hash. See draft.ts.
  */
 import { Draft, dataProperty, emptyTarget, type Scope, setOnHeir } from './draft.ts';
 import { UnstorableValue } from './format.ts';
@@ -32,7 +32,8 @@ export class ListDraft extends Draft<List> {
   readonly #oldHead: number;
   readonly #oldEnd: number;
   /**
-   * The old values of the open slots below `#oldEnd`, by slot. All slots from `#oldEnd` on are new, and count as open.
+   * The old value of each open slot below `#oldEnd`. The slots from `#oldEnd` on are new: they count as open, but have
+   * no old value.
    */
   #opened: Map<number, Stored> | undefined;
 

@@ -3,8 +3,9 @@
  * object, Map or Set, and a `Leaf` is a Date or byte array. A slot is a place in a list or table that holds one value.
  *
  * The user's code never holds a node, only a draft of it (draft.ts). Each node carries the 64-bit hash of its content
- * in the fields `high` and `low`. A container's hash is a sum with one "term" for each entry (hash.ts). When an entry
- * changes, its old term is subtracted and its new term is added, which takes constant time.
+ * in the fields `high` and `low`. Lists and tables are containers. A container's hash is a sum with one addend, or
+ * "term", for each entry (hash.ts). When an entry changes, its old term is subtracted and its new term is added, which
+ * takes constant time.
  *
  * A transaction is the run of one command. In this file, "commit" means that the transaction's changes are kept, and
  * "rollback" means that they are undone because the command has thrown.
@@ -117,7 +118,10 @@ export interface Entry {
   next: Entry | undefined;
   /** Whether the entry is in its table's list. It is false for a deleted entry. */
   linked: boolean;
-  /** True while the running transaction has subtracted this entry's term from the table's hash. */
+  /**
+   * True while the hash of the table lacks the term for this entry's value, because the running transaction is changing
+   * the entry. The commit adds the term for the new value.
+   */
   open: boolean;
 }
 
@@ -133,9 +137,9 @@ export class Table extends Container {
   #last: Entry | undefined = undefined;
   #size = 0;
   /**
-   * The entries by key, for larger tables. A deleted key stays here with the value undefined, until such keys are the
-   * majority. That avoids a slow case in V8, where deleting and adding the same key of a Map again and again takes time
-   * in proportion to the size of the Map.
+   * The entries by key, for larger tables. A deleted key stays here with the value undefined. Once such keys are the
+   * majority, the index is rebuilt without them. Keeping them avoids a slow case in V8, where deleting and adding the
+   * same key of a Map again and again takes time in proportion to the size of the Map.
    */
   #index: Map<unknown, Entry | undefined> | undefined = undefined;
 
@@ -182,8 +186,8 @@ export class Table extends Container {
    * Inserts an entry between its `previous` and `next`.
    *
    * If a command recurses deeply, the stack can overflow inside this method, and the command must still be rolled back
-   * cleanly. So `#hashOrder`, which needs the most stack, is called before the list is changed, and an overflow cannot
-   * leave the entry half linked. The rollback always restores the hash. It restores the list if `linked` has changed.
+   * cleanly. The rollback always restores the hash, but it restores the list only if `linked` has changed. So an
+   * overflow must not leave the entry half linked. That is why `#hashOrder`, which needs the most stack, comes first.
    */
   link(entry: Entry): void {
     this.#hashOrder(entry, 1);

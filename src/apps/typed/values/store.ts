@@ -64,8 +64,8 @@ export class Store<State = unknown> {
 
   /**
    * Runs `change` on the state, and commits its changes. The state stays unchanged if `change` throws, or if it puts a
-   * value into the state that cannot be stored. Drafts become invalid when `change` ends. So to return a part of the
-   * state, `change` must encode that part, and not return its draft.
+   * value into the state that cannot be stored. `change` gets the state as a draft, and all drafts become invalid when
+   * `change` ends. So to return a part of the state, `change` must encode that part and return the bytes.
    */
   transact<Result>(change: (state: State) => Result): Result {
     return this.#change(new Transaction(true), change, true);
@@ -90,7 +90,7 @@ export class Store<State = unknown> {
     }
   }
 
-  /** Returns a copy of the whole state as native objects, for code that rebuilds the state, such as a migration. */
+  /** Returns a copy of the whole state as ordinary objects, for code that rebuilds the state, such as a migration. */
   copy(): State {
     return readSnapshot(this.snapshot(), 'value').state as State;
   }

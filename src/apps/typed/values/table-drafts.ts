@@ -2,9 +2,9 @@
  * The drafts of objects, Maps and Sets: the proxies through which a handler reads and changes such containers in the
  * state. An "entry" here is one property of an object, or one element of a Map or Set.
  *
- * Each container has a hash, which is a sum over its entries. Before an entry can change, the draft "opens" it: it
- * saves the old value for an undo, and subtracts the entry from the hash. When the command succeeds, the draft
- * "settles" each open entry: it stores the final value, and adds the entry to the hash again. See draft.ts.
+ * Each container has a hash, which is a sum with one addend for each entry. Before an entry can change, the draft
+ * "opens" it: it saves the old value for an undo, and subtracts the entry's addend from the hash. When the command
+ * succeeds, the draft "settles" each open entry: it stores the final value, and adds the new addend. See draft.ts.
  */
 
 import { Draft, dataProperty, emptyTarget, type Scope, setOnHeir } from './draft.ts';

@@ -1,8 +1,8 @@
 /**
  * One transaction on a `Store`, which is one run of a command or query. The store keeps the state as a tree of nodes
- * (nodes.ts). The handler never gets a node itself: the transaction lends it a proxy for each container, called a draft
- * (draft.ts), and a copy of each Date or byte array. When the handler ends, the transaction either commits, by turning
- * the changes into nodes, or undoes the changes.
+ * (nodes.ts). The handler never gets a node itself. For a container (an object, array, Map or Set), the transaction
+ * lends it a proxy, called a draft (draft.ts). For a leaf (a Date or byte array), it lends a copy. When the handler
+ * ends, the transaction either commits, by turning the changes into nodes, or undoes the changes.
  */
 import { keepShape } from '../../../base/keep-shape.ts';
 import { build, checkDepth, copy } from './build.ts';
@@ -15,8 +15,8 @@ import { CollectionDraft, ObjectDraft } from './table-drafts.ts';
 import { checkValue, unwrap } from './walk.ts';
 
 /**
- * Records that an entry was added to or removed from a table, which is the node of an object, Map or Set. These records
- * form an undo list, newest first.
+ * An item of the undo list, which is ordered newest first. It says that an entry was added to (linked) or removed from
+ * (unlinked) a table. A table is the node of an object, Map or Set.
  */
 interface Relinked {
   readonly table: Table;
@@ -56,8 +56,9 @@ export class Transaction implements Scope {
    * into new nodes.
    *
    * The state must remain a tree, even if the command has put one node in several places. So the first place in which
-   * the commit finds a node gets the node itself, which makes a move cheap. Every further place gets a copy. The commit
-   * also revisits the node's original place, because it visits every place that the command has read.
+   * the commit finds a node gets the node itself, which makes a move cheap. Every further place gets a copy. The node's
+   * original place is not overlooked: the command has read the node from there, and the commit visits every place that
+   * the command has read.
    */
   settle(value: unknown, depth: number): Stored {
     if (isPrimitive(value)) return value;

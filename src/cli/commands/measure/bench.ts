@@ -216,12 +216,13 @@ const isFixed = ({ outstanding, rate, against, reader, sustain: minutes }: Bench
   minutes === undefined && (outstanding.length > 0 || rate !== undefined || against.length > 0 || reader);
 
 /**
- * Returns where the benchmark's writes may stay for good on a running cluster, for `joinCluster`. They stay in the
- * cluster's archive, if it has one, and also in its log if it takes no snapshots.
+ * Translates `--allow-log-growth` for `joinCluster`. On a running cluster, the benchmark's writes can take up space
+ * permanently in two places: in the archive, if there is one, and in the log, if the cluster takes no snapshots. The
+ * result says which of these the user accepts:
  *
- * - false: nowhere, because `--allow-log-growth` was not given.
- * - true: in both the archive and the log. The option means this for fixed loads.
- * - 'of the archive': only in the archive. The option means this for a search or a sustained load, which write enough
+ * - false: neither, because the option was not given.
+ * - true: both. This is the result for fixed loads.
+ * - 'of the archive': only the archive. This is the result for a search or a sustained load, because these write enough
  *   to fill the scribes' disks.
  */
 const allowedGrowth = (settings: BenchSettings) => settings.allowLogGrowth && (isFixed(settings) || 'of the archive');
@@ -297,7 +298,7 @@ async function openSubject(settings: BenchSettings, parentDirectory: string, con
   const prefix = joined ? `bench:${randomHex(8)}:` : 'bench:';
   if (workload === 'journal') return journalSubject({ parentDirectory, allowBuffered: settings.allowBuffered, verify });
   if (redis !== undefined) {
-    // The report describes the disk. For a Redis server that is already running, only --dir can tell which disk it is.
+    // The report describes the measured disk. Only --dir can tell which disk an already running Redis server uses.
     const system = { ...UNOBSERVED, hardware: () => localHardware(settings.dir ?? null) };
     const subject = await keyValueSubject({ ...splitAddress(redis), system, prefix, verify });
     note(`writing keys that begin with ${prefix}; they are removed afterwards`);

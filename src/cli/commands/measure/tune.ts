@@ -277,7 +277,8 @@ export const tune = defineCommand({
       if (fleet !== null && report.applied?.kind === 'kept') {
         await store(fleet, report.abRun!.setting);
         report = { ...report, applied: { ...report.applied, kind: 'stored' } };
-        // Send the setting again: a server that restarted before it got the new settings.toml has lost the setting.
+        // Send the setting to the servers again. A server that restarted before `store` had updated its settings.toml
+        // is now running without the setting.
         await keepOnServers(settings, report.abRun!.setting).catch(() =>
           note(
             'not every server has confirmed the stored setting: a server that does not use it yet will load it at ' +

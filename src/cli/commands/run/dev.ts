@@ -36,9 +36,9 @@ import { httpOptions } from '../../services/streams/options.ts';
 
 const REPLAY_PROGRESS_MILLIS = 2000;
 /**
- * How long the scribes keep the entries that a snapshot covers, for slow readers: until the log has grown by this much.
- * The default is a quarter of `--snapshot-log-mib`, so 64 MiB on an ordinary worker. `dev` takes snapshots much more
- * often, which would lower that default, so it passes 64 explicitly.
+ * The workers' `--retain-log-mib`: the scribes keep the entries that a snapshot covers, for slow readers, until the log
+ * has grown by this much. That flag defaults to a quarter of `--snapshot-log-mib`, which gives 64 MiB on an ordinary
+ * worker. `dev` sets a much lower `--snapshot-log-mib`, so it passes 64 explicitly.
  */
 const RETAIN_LOG_MIB = 64;
 

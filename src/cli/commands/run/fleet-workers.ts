@@ -45,9 +45,8 @@ async function flagsAndFiles(given: Given) {
     ...(archive !== undefined && { '--archive': archive }),
   };
   const files: Record<string, string> = {};
-  // Adds a file to copy to the hosts, and a flag with the file's path. Some files must not change after an earlier
-  // `fleet up` has installed them. For such a file, pass `whyFixed`: the advice that ends the error message if `text`
-  // differs from the earlier file.
+  // Adds a file to copy to the hosts, and a flag with the file's path. Pass `whyFixed` if the file must stay as an
+  // earlier `fleet up` installed it. A different `text` is then refused, with `whyFixed` as the advice in the error.
   const bring = (flag: string, name: string, text: string, whyFixed?: string): void => {
     const path = `files/${name}`;
     const here = join(outDir, 'files', name);

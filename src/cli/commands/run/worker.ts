@@ -311,7 +311,7 @@ class WorkerStarter {
     const { resp, http, admin, sentinel } = settings;
     // If this process is killed, its connections must close immediately, so that the other servers notice (R9). Linux
     // normally closes a dead process's sockets only after it has freed the memory, which is slow. holdMemory() starts a
-    // helper process that shares the memory, so that the sockets close first.
+    // helper process that shares the memory. The memory then outlives this process, and the sockets close first.
     holdMemory();
     await waitForAddresses([addressOf(place.host, place.port), resp, http, admin, sentinel], log);
     this.#engine = await openEngine(settings, place, log);
@@ -424,7 +424,8 @@ async function stopServing({ running, engine, resp, http, admin }: Serving): Pro
   await resp?.close();
   await http?.close();
   await running.stop();
-  // Close the engine last. It waits for clients to read their replies, which must not delay the next leader's election.
+  // Close the engine only after the worker has stopped. Closing waits for clients to read their replies, and that wait
+  // must not delay the next leader's election.
   await engine?.close();
 }
 

@@ -129,8 +129,8 @@ const settingsInWords = (settings: object): string =>
     .join(', ');
 
 /**
- * Describes the settings that `tune` has changed on servers. A server's status has two kinds: those in `kept` last
- * until the server restarts, and those in `override` last only during a measurement.
+ * Describes the settings that `tune` has changed on servers. A server reports them in two fields: the settings in
+ * `kept` last until the server restarts, and those in `override` last only during a measurement.
  */
 const describeOverrides = (status: ClusterStatus): string[] =>
   [...status.scribes.filter(answered), ...status.workers].flatMap((server) => {

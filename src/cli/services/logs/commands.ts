@@ -132,7 +132,7 @@ function startOf(settings: Settings<{ fromIndex: typeof fromIndex; afterRecord: 
   return { after: { logId, index } };
 }
 
-/** True if the log `name` exists. Names are listed in sorted order, so `name` comes before longer names that match. */
+/** True if the log `name` exists. The list is sorted, so `name` comes first among the names that begin with it. */
 async function exists(logs: NamedLogs, name: string): Promise<boolean> {
   for await (const first of logs.list({ prefix: name })) return first === name;
   return false;

@@ -18,9 +18,9 @@ export const DEADLINE_MILLIS = 30_000;
 const RETRY_MILLIS = 200;
 
 /**
- * Returns the leader's status, as soon as that status shows whether the state machine has named logs. A status with
- * statistics of named logs shows that it has. A status without them shows the opposite only once the leader is ready.
- * Rejects with NO_LEADER after `DEADLINE_MILLIS`.
+ * Returns the leader's status, as soon as that status shows whether the state machine has named logs. It has them if
+ * the status includes statistics of named logs. Missing statistics prove nothing until the leader is ready, so in that
+ * case this function waits. Rejects with NO_LEADER after `DEADLINE_MILLIS`.
  */
 async function findLeader(contacts: ClusterContacts): Promise<WorkerStatus> {
   const watch = new ClusterWatch();
@@ -34,8 +34,9 @@ async function findLeader(contacts: ClusterContacts): Promise<WorkerStatus> {
 }
 
 /**
- * Returns a client for the cluster. Throws BAD_OPTION unless its state machine has named logs, which every typed
- * machine has. `refusal` completes that error's message: "these workers run MACHINE, …".
+ * Returns a client for the cluster. Throws BAD_OPTION if the cluster's state machine has no named logs. Every typed
+ * machine has them.
+ * @param refusal - The end of that error's message, which begins with "these workers run MACHINE, ".
  */
 export async function connectTo(settings: Settings<typeof clusterContacts>, refusal: string): Promise<Client> {
   const { contacts } = await contactsIn(settings);

@@ -61,7 +61,7 @@ export class RecordDecoder {
   *push(chunk: Buffer): Generator<Uint8Array, void> {
     const length = this.#rest.length + chunk.length;
     if (chunk.length > this.#free.length) {
-      // Move to a larger buffer, with as much room to spare as `#rest` takes now.
+      // Move to a larger buffer. After the chunk is added, it still has as many free bytes as `#rest` has now.
       const memory = Buffer.concat([this.#rest], this.#rest.length + length);
       const free = memory.subarray(this.#rest.length);
       this.#rest = memory;

@@ -67,8 +67,8 @@ export async function dryRun(
 }
 
 /**
- * Decodes the answer to a state query. An error is returned instead of thrown, because it can be expected: if a
- * migration moves data, the path exists only before or only after the migration.
+ * Decodes the answer to a state query. An error is returned instead of thrown, because it need not mean that the dry
+ * run has failed: if a migration moves data, the path exists only before or only after the migration.
  */
 function pageIn(answer: Uint8Array | null): StatePage | { readonly error: string } | null {
   try {

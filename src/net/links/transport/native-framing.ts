@@ -3,7 +3,7 @@
  *
  * After the WebSocket upgrade, the addon duplicates the socket's file descriptor and does all further I/O. Node's
  * socket stays open but stops reading. That socket still counts against the port's connection limit, and destroying it
- * closes the link. The addon delivers events in batches, by writing them to a shared buffer and calling one listener.
+ * closes the link. To report events, the addon writes several of them to a shared buffer, and calls one listener.
  */
 import type { Socket } from 'node:net';
 import { addon, type NativeLink, type NativeLinks } from '../../../base/addon/addon.ts';
@@ -15,8 +15,9 @@ import { BINARY, type Framing, type FramingHandlers, type FramingOptions } from 
 /** The size of the shared buffer for events. A message that does not fit is delivered in a buffer of its own. */
 const EVENTS_BYTES = 512 * 1024;
 /**
- * An event's header: u32 link id, u32 payload length, u16 kind, u16 close code, and u32 microseconds by which the addon
- * has delayed the event on purpose (see `Framing.heldMillis`).
+ * An event's header: u32 link id, u32 payload length, u16 kind, u16 close code, and u32 delay in microseconds. The
+ * delay is how long the addon held the event back, as it does with the scribes' acknowledgements on a leader (see
+ * `Framing.heldMillis`).
  */
 const EVENT_HEADER_BYTES = 16;
 // The kinds of event.
@@ -33,7 +34,7 @@ export class NativeFramings {
   readonly links: NativeLinks;
   readonly #events = Buffer.allocUnsafeSlow(EVENTS_BYTES);
   readonly #open = new Map<number, NativeFraming>();
-  /** The addon references this callback strongly only while a link is open, so this field must keep it alive. */
+  /** While no link is open, the addon has only a weak reference to this callback. This field keeps it alive. */
   readonly #listener = (bytes: number, own: Buffer | undefined): void => this.#report(bytes, own);
 
   constructor() {

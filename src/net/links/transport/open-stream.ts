@@ -32,8 +32,8 @@ export function openStream(
   if (credentials === null) return connect(end);
   const named = isIP(host) === 0 ? { servername: host } : null;
   // In the TLS handshake, a dialler can offer one ALPN protocol name as a hint (first-bytes.ts). That name asks either
-  // for a native link, or for the worker behind a shared port. A dialler never needs both, because workers do not
-  // accept native links.
+  // for the worker behind a shared port, or for a native link, which is the default of `NativeTlsSocket`. A dialler
+  // never needs both, because workers do not accept native links.
   const protocol = namesWorker(address) ? WORKER_PROTOCOL : undefined;
   if (isNative) return new NativeTlsSocket(connect(end), credentials.settings, named?.servername ?? '', protocol);
   const offer = protocol === undefined ? null : { ALPNProtocols: [protocol] };

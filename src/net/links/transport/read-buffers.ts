@@ -64,8 +64,9 @@ export class ReadBuffers extends EventEmitter {
       this.#usedBytes = 0;
     }
     assert(this.#current.length - this.#usedBytes > LARGE_READ_BYTES, 'a read buffer has room for the next read');
-    // Leave the last byte unused, so that no message fills a whole buffer. `keptFrame` (transport.ts) skips its copy
-    // for a message that fills its buffer. Such a message would be overwritten when this buffer is reused.
+    // Leave the last byte unused, so that no message fills a whole buffer. A receiver that keeps a message normally
+    // copies it, but not if the message fills its buffer (`keptFrame` in transport.ts). The kept message would then be
+    // overwritten when this buffer is reused.
     return this.#current.subarray(this.#usedBytes, -1);
   }
 }

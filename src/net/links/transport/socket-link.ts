@@ -1,7 +1,8 @@
 /**
  * Implements `Link` on one of Node's sockets, after the upgrade to WebSocket. A `Framing` encodes and decodes the
  * frames. This class adds the close handshake and answers pings. It also sends unsolicited pongs, called receipts
- * (receipts.ts). They show that this side is alive to a peer whose own pings are queued behind much data.
+ * (receipts.ts). A peer that sends much data needs them to see that this side is alive, because the peer's pings are
+ * queued behind that data and so are answered late.
  */
 import type { Socket } from 'node:net';
 import type { NativeLink } from '../../../base/addon/addon.ts';
@@ -164,8 +165,8 @@ export class SocketLink implements Link {
   }
 
   /**
-   * Marks the link as closing. From now on, the socket is destroyed if the link stops sending and receiving data.
-   * Returns false if the link was already closing.
+   * Marks the link as closing. From now on, the socket is destroyed if a second passes in which no data is sent or
+   * received. Returns false if the link was already closing.
    */
   #beginClosing(code: number): boolean {
     if (this.#closing) return false;

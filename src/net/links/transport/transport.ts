@@ -30,8 +30,8 @@ export interface Link {
   /** The role and id in the peer's certificate; null without TLS. */
   readonly certified: CertifiedName | null;
   /**
-   * True if the link never reuses the memory of a received frame that has an `ArrayBuffer` to itself. The receiver can
-   * then keep such a frame without copying it (see `keptFrame`).
+   * True if the receiver may keep a received frame without copying it, because the link never reuses its memory. This
+   * holds only for a frame that fills its whole `ArrayBuffer` (see `keptFrame`).
    */
   readonly givesFramesAway?: boolean;
   /** Set if the addon reads and writes this link. */
@@ -64,7 +64,7 @@ export const keptFrame = (link: Link, frame: Uint8Array): Uint8Array =>
 export interface LinkHandlers {
   /** Called for each complete binary frame. The bytes are valid only during the call. Must not throw. */
   message(frame: Uint8Array): void;
-  /** Called when data shows that the peer is alive, for example while a large frame is still arriving. */
+  /** Called when incoming data shows that the peer is alive, even if that data is only part of a large frame. */
   partial?(): void;
   /** Called when the peer has broken the rules of WebSocket. The link is closed next. */
   violated?(reason: string): void;
@@ -80,8 +80,8 @@ export interface ListenOptions {
   readonly maxFrameBytes: number;
   readonly maxOutboxBytes: number;
   /**
-   * Maximum number of connections; unlimited by default. At the limit, connections that have not finished their
-   * handshake are closed.
+   * Maximum number of connections; unlimited by default. At the limit, a connection that has not finished its handshake
+   * is closed to make room for a new one.
    */
   readonly maxConnections?: number;
   /** Called for each new link, before any message arrives. Returns the handlers for the events of the link. */

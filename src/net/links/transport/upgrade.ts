@@ -1,7 +1,7 @@
 /**
  * The opening handshake of WebSocket (RFC 6455 §4), on a bare socket. It uses neither `node:http` nor a library,
- * because their way of handing over the socket after an upgrade differs in Bun and Deno. The "head" of an HTTP message
- * is its first line and its headers.
+ * because under Bun and Deno these do not hand over the socket after an upgrade in the same way as under Node.js.
+ * The "head" of an HTTP message is its first line and its headers.
  */
 import { createHash } from 'node:crypto';
 import type { EventEmitter } from 'node:events';

@@ -1,8 +1,9 @@
 /**
  * Limits the connections to a port of uWebSockets.js, because that library spins in a busy loop when file descriptors
  * run out. A connection counts as unauthenticated until it has been upgraded to WebSocket. If there are too many such
- * connections, the oldest is closed. The file also has two helpers for the transport `uws`: `hasDescriptors` and
- * `hasDrained`.
+ * connections, the limiter closes the oldest one that it still has a handle for (see `#unauthenticated`).
+ *
+ * The file also has two helpers for the transport `uws`: `hasDescriptors` and `hasDrained`.
  */
 import { closeSync, openSync, readFileSync } from 'node:fs';
 
@@ -20,9 +21,9 @@ export class UwsLimiter {
   /** Number of open connections that are not WebSocket links. */
   #unauthenticatedCount = 0;
   /**
-   * The connections that the limiter can close, oldest first. None of them has sent a request yet. A connection's
-   * handle becomes invalid when it sends a request or closes, and the library does not say which connection did so. On
-   * either event, the whole list is therefore emptied, although the other connections stay open.
+   * The handles of the connections that the limiter can close, oldest first. None of these has sent a request yet. A
+   * handle becomes invalid when its connection sends a request or closes, and the library does not say which connection
+   * that was. So either event empties the whole list. The other connections stay open, but can no longer be evicted.
    */
   #unauthenticated: UnauthenticatedSocket[] = [];
   /** True while the limiter itself closes a connection. That handle is already off the list, so the rest stay valid. */
@@ -44,8 +45,8 @@ export class UwsLimiter {
     const max = Math.max(MIN_UNAUTHENTICATED, this.#capacity * UNAUTHENTICATED_SHARE);
     const isFull = this.#unauthenticatedCount + this.#links.size > this.#capacity;
     const isCrowded = isFull || this.#unauthenticated.length > max || this.#unauthenticatedCount > 2 * max;
-    // Connections that were dropped from the list still count, but the limiter can no longer close them. If the new
-    // connection is the only one on the list, closing it would let those connections lock out every new client.
+    // Connections that were dropped from the list still count toward the limits, but cannot be evicted. So the new
+    // connection is spared if it is the only one on the list. Otherwise the dropped ones could lock out new clients.
     const isSpared = this.#unauthenticated.length === 1 && this.#links.size < this.#capacity;
     if (!isCrowded || isSpared) return;
     this.#isEvicting = true;

@@ -36,8 +36,8 @@ class UwsLink implements Link {
   #socket: WebSocket<UserData> | undefined;
   #closing = false;
   /**
-   * Set while a closing link sends its queued data. Holds the close frame to send afterwards, and the function that
-   * cancels `watchDrain`, which aborts the link if it stops making progress.
+   * Set while a closing link sends its queued data. `code` and `reason` are for the close frame that follows the data.
+   * Meanwhile `watchDrain` aborts the link if it stops making progress, and `stopWatching` ends that watch.
    */
   #draining: { readonly code: number; readonly reason: string; stopWatching(): void } | null = null;
   #closeCode: number | undefined;
@@ -96,8 +96,8 @@ class UwsLink implements Link {
   }
 
   /**
-   * Called for each ping or pong, which shows that the peer is alive. `isFragment` is true for the pong that a dialler
-   * puts between the fragments of a large message. Such a pong means that `MARK_BYTES` more bytes have arrived.
+   * Called for each ping or pong, which shows that the peer is alive. A dialler sends a large message in fragments of
+   * `MARK_BYTES`, with a pong between them. `isFragment` is true for such a pong: it shows that a fragment has arrived.
    */
   mark(isFragment: boolean): void {
     this.#received += 1;

@@ -1,6 +1,6 @@
 /**
  * Reads and writes the WebSocket frames of one of Node's sockets with the library `ws`, after the opening handshake.
- * `SocketLink` uses it for every link that the C++ addon does not serve.
+ * `SocketLink` uses this file for every link that the C++ addon does not serve.
  *
  * A peer can make this code buffer at most one message of `maxFrameBytes`. A larger message is refused by its declared
  * length, before its content arrives.
@@ -20,14 +20,14 @@ import { Receiver, Sender } from './ws-library.ts';
 const MARK = new Uint8Array(1);
 
 /**
- * These constants set the limits on the number of pieces in which one message may arrive. There is one limit for each
- * of two kinds of pieces, and `SPARE_PIECES` is added to both as a margin.
+ * A message that arrives in very many small pieces is costly, so `start` gives `ws` two limits on their number. Each
+ * limit is the number of pieces that a message of `maxFrameBytes` needs, plus `SPARE_PIECES` as a margin.
  *
- * - WebSocket fragments (`maxFragments`) cost memory, because each keeps alive the whole buffer in which it was read.
- *   Our diallers send fragments of `MARK_BYTES`, so the limit allows for a largest message in fragments of that size.
- * - Reads from the socket, or chunks (`maxBufferedChunks`), cost time. `ws` joins them synchronously, and very many can
- *   block the thread so long that a leader loses its leadership. The limit allows for a largest message in chunks of
- *   `MIN_MEAN_CHUNK_BYTES`. A full TCP segment holds more than that, even with the smallest MTU that IPv6 allows.
+ * - `maxFragments` limits WebSocket fragments. They cost memory, because each keeps alive the whole buffer into which
+ *   it was read. The limit assumes fragments of `MARK_BYTES`, the size that our diallers send.
+ * - `maxBufferedChunks` limits chunks, which are the reads from the socket. They cost time: `ws` joins them
+ *   synchronously, which can block the thread so long that a leader loses its leadership. The limit assumes chunks of
+ *   `MIN_MEAN_CHUNK_BYTES`. That is less than a full TCP segment, even with the smallest MTU that IPv6 allows.
  */
 const SPARE_PIECES = 64;
 const MIN_MEAN_CHUNK_BYTES = 1024;

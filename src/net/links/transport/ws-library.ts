@@ -14,6 +14,7 @@ import type { Writable } from 'node:stream';
 import { takeRequireBack } from './lent-require.ts';
 import * as imported from 'ws';
 
+// Importing lent-require.ts has defined a global `require`, which `ws` needs while it loads. Remove that global again.
 takeRequireBack();
 
 interface ReceiverOptions {

@@ -54,8 +54,9 @@ export interface Dialling {
  * - Without TLS, the addon is used if `bothAgree` is true and the addon can take the connection over. Otherwise `ws`
  *   is used.
  *
- * @param bothAgree Whether the peer has offered a native link. This side has offered one if `native` is not null.
- * @param optionsIf Returns the framing options. Its argument is true for the addon, and false for `ws`.
+ * @param native Not null if this side has offered a native link, which is one whose socket the addon handles.
+ * @param bothAgree Whether the peer has offered a native link too.
+ * @param optionsIf Returns the framing options. Its argument says whether the addon is used rather than `ws`.
  */
 function framingOf(
   stream: Stream,
@@ -72,7 +73,8 @@ function framingOf(
 /** Starts to open a link. The returned function cancels the attempt, or closes the link once it is open. */
 export function dialWs(options: DialOptions, dialling: Dialling = {}): () => void {
   const { credentials = null, native = null, timeoutMillis = UPGRADE_TIMEOUT_MILLIS } = dialling;
-  // Do not use `ReadBuffers` in Bun or Deno, or when the addon handles TLS and so has buffers of its own.
+  // `ReadBuffers` saves Node.js from allocating a buffer for each read. It is not used in Bun or Deno, nor when the
+  // addon handles TLS, because the addon has buffers of its own.
   const isNativeTls = native !== null && credentials !== null;
   const buffers = isNativeTls || RUNTIME !== 'Node.js' ? null : new ReadBuffers();
   const socket = openStream(options.address, credentials, native !== null, buffers?.onread);

@@ -15,18 +15,19 @@ import { collectGarbage } from './collect-garbage.ts';
  */
 const FIELDS = 7;
 /**
- * Bounds of the interval between two measurements of the process's memory. Measuring is kept rare, because it can take
- * 0.4 ms, which is as long as a write takes.
+ * Bounds of the interval between two measurements of the process's memory (see `pollMillis`). A measurement can take
+ * 0.4 ms, which is too long to repeat for every write.
  */
 const POLL_MILLIS = { min: 5, max: 250 };
 /**
- * The fastest rate at which the need for memory can grow: about 4 GiB per second. A process can obtain about 2 GiB of
- * pages per second. Each byte of state counts twice, because a snapshot needs a second copy of the state.
+ * The fastest rate at which the process's need for memory can grow: about 4 GiB per second. A process can obtain only
+ * about 2 GiB of pages per second, but each byte of state counts twice, because a snapshot needs a second copy.
  */
 const MAX_BYTES_PER_MILLI = 4 * 1024 * 1024;
 /**
- * V8 lets about this many bytes of unreachable buffers pile up before it collects them. If the headroom is smaller than
- * this, that garbage alone could make the process seem full.
+ * V8 lets about this many bytes of unreachable buffers pile up before it collects them. If the process has less
+ * headroom (`headroomBytes`) than this, that garbage alone could make it seem full. `publishHostUse` then forces a
+ * collection.
  */
 const GARBAGE_BYTES = 64 * 1024 * 1024;
 
@@ -79,7 +80,8 @@ export class MemoryGauge {
 
   /**
    * Publishes the memory use of the host's thread, and whether a second copy of the state exists. The host calls this
-   * before each task. If the process is nearly full and the host's memory has grown, the host collects garbage first.
+   * before it sends a task to the state machine's thread. If the process is nearly full and the host's memory has
+   * grown, this collects the host's garbage first.
    */
   publishHostUse(hasCopy: boolean): void {
     this.#fields[4] = hasCopy ? 1 : 0;

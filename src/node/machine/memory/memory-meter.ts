@@ -3,7 +3,11 @@
  * state machine's thread, and publishes its result in a `MemoryGauge`.
  *
  * There are two limits. The thread dies when its heap is full, and the whole process dies when its container is full.
- * The meter computes the share of each limit that is in use, from 0 to 1, and publishes the higher share.
+ * The meter computes the share of each limit that is in use, from 0 to 1, and publishes the higher share. From
+ * FULL_SHARE on, the worker's memory counts as full.
+ *
+ * A snapshot or a deploy makes a temporary second copy of the state, in another thread with its own meter. The process
+ * needs room for that copy too (see `ProcessNeed`).
  *
  * The size of the heap is meaningful only right after a garbage collection. The thread does not run its event loop, so
  * it cannot receive events about collections. Instead, the meter polls the profile that V8's `GCProfiler` records.
@@ -20,18 +24,18 @@ import { limitBytes, ProcessNeed, type ProcessReading, residentBytes, SHARES_PRO
 
 const MEBIBYTE = 1024 * 1024;
 /**
- * A task is one piece of work for the thread, such as applying commands or answering queries. Each task counts as at
- * least this many bytes toward SAMPLE_BYTES, since even small tasks allocate memory.
+ * A task is one piece of work for the thread, such as applying commands or answering queries. A task's size is that of
+ * its commands, but at least this many bytes, since even small tasks allocate memory.
  */
 const MIN_TASK_BYTES = 4096;
-/** The heap's size is sampled once per this many bytes of commands, because a sample takes a microsecond. */
+/** The heap's size is sampled only once per this many bytes of tasks, because each sample costs a microsecond. */
 const SAMPLE_BYTES = 64 * 1024;
 /**
- * The smallest change in memory use that the meter reacts to, as a fraction of a limit. For example, the GC profile is
- * read when memory use has changed by one STEP of the heap's limit. Reading it takes 50 microseconds.
+ * The smallest change in memory use that the meter reacts to, as a fraction of a limit. For example, reading the GC
+ * profile costs 50 microseconds, so the meter waits until memory use has changed by one STEP of the heap's limit.
  */
 const STEP = 1 / 64;
-/** The GC profile is also read after this many samples, because the profile grows with each collection. */
+/** After this many samples, the GC profile is read and restarted in any case, because it grows with each collection. */
 const MAX_SAMPLES = 256;
 /**
  * When the heap is fuller than this fraction, the meter forces a garbage collection to get a current measurement. The
@@ -39,9 +43,9 @@ const MAX_SAMPLES = 256;
  */
 const NEARLY_ALL = 7 / 8;
 /**
- * A thread forces a garbage collection when the process reaches FULL_SHARE of its limit, or this lower share while a
- * second copy of the state exists. The copy runs in a second thread, so part of the garbage then belongs to another
- * thread, and a thread can collect only its own.
+ * The share of the process's limit at which a thread forces a garbage collection while a second copy of the state
+ * exists. Without a copy, it does so at FULL_SHARE. This share is lower because part of the garbage then belongs to the
+ * other thread, and a thread can collect only its own.
  */
 const TIGHT_SHARE = FULL_SHARE - 6 * STEP;
 /** A second copy of the state is abandoned when the process reaches this share of its limit, to save the worker. */
@@ -154,8 +158,10 @@ export class MemoryMeter {
 
   /**
    * Measures the process's memory. The measurement includes garbage, so this method forces a collection before it
-   * reports the process as full. It forces another only if the share has since grown by more than two STEPs, or if the
-   * second copy of the state has gone. A second copy also collects before it gives up for lack of room.
+   * reports the process as full. It forces a further collection only if the share has since grown by more than two
+   * STEPs, or if the second copy of the state has gone since.
+   *
+   * In the thread of a second copy, this throws if ABANDON_COPY_SHARE is reached even after a collection.
    */
   #watchProcess(): void {
     this.#noteProcess(this.#processUse.limitBytes);

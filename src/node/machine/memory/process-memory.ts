@@ -9,7 +9,7 @@ import { join } from 'node:path';
 
 /**
  * A key for `setEnvironmentData`, which an embedded node sets to true. It says that the process also runs an
- * application, so the process's native memory may not belong to the state.
+ * application. Memory outside the JavaScript heaps may then belong to that application rather than to the state.
  */
 export const SHARES_PROCESS = 'scriptorium:shares-process';
 
@@ -48,7 +48,7 @@ export function limitBytes(read: Read = readText): number {
   return Math.min(totalmem(), ...limits.map(Number).filter((limit) => limit > 0));
 }
 
-/** Lists the cgroup directories from `root` down to `path`. In a container, only `root` may exist. */
+/** Lists the cgroup directories from `root` down to `path`. In a container, those below `root` may be absent. */
 function enclosing(root: string, path: string): readonly string[] {
   const names = path.split('/').filter((name) => name !== '' && name !== '..');
   return [root, ...names.map((_, depth) => join(root, ...names.slice(0, depth + 1)))];
@@ -81,11 +81,7 @@ export interface ProcessReading {
 export class ProcessNeed {
   /** The process's native memory before there was any state. Only the growth beyond it is attributed to the state. */
   readonly #baseBytes: number;
-  /**
-   * Memory outside the state machine's thread. A second copy of the state raises the readings for this field and for
-   * `#nativeBytes`. But the estimate adds the size of a copy anyway, and must not count it twice. So while a copy
-   * exists, both fields may shrink but not grow.
-   */
+  /** Memory outside the state machine's thread. */
   #otherBytes: number;
   /** The native memory that is attributed to the state. */
   #nativeBytes = 0;
@@ -97,10 +93,15 @@ export class ProcessNeed {
     this.#baseBytes = this.#otherBytes - hostBytes;
   }
 
-  /** Returns the peak need in bytes, given a new reading. `isCopied` says whether this state is ever copied. */
+  /**
+   * Returns the peak need in bytes, given a new reading. `isCopied` is false if no second copy of this state is ever
+   * made. The need is then just the current memory.
+   */
   bytesAt({ residentBytes, threadBytes, hostBytes, hasCopy }: ProcessReading, isCopied: boolean): number {
     const otherBytes = residentBytes - threadBytes;
     const nativeBytes = this.hasNativeState ? Math.max(0, otherBytes - hostBytes - this.#baseBytes) : 0;
+    // While a second copy of the state exists, the reading includes it. But the estimate below adds the size of a copy
+    // anyway. To avoid counting the copy twice, these two fields may then shrink but not grow.
     this.#otherBytes = hasCopy ? Math.min(this.#otherBytes, otherBytes) : otherBytes;
     this.#nativeBytes = hasCopy ? Math.min(this.#nativeBytes, nativeBytes) : nativeBytes;
     if (!isCopied) return residentBytes;

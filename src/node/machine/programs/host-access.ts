@@ -50,9 +50,9 @@ const PROCESS_VIEW = '__processWithoutEnvironment';
 const DECLARE_PROCESS_VIEW = `var ${PROCESS_VIEW} = new Proxy(process, { get: (real, key) => key === "env" ? {} : real[key] });`;
 
 /**
- * Returns esbuild options that turn the markers back into globals, and give libraries an empty environment by replacing
- * `process.env` with `{}`. That is not enough if a library uses `process` as a value, as in `const { env } = process`.
- * In that case, `process` is replaced throughout the bundle by a proxy whose `env` is empty.
+ * Returns esbuild options that turn the markers back into globals. They also give libraries an empty environment, by
+ * replacing `process.env` with `{}`. That replacement misses code like `const { env } = process`. So if the bundle uses
+ * `process` itself as a value, every `process` is replaced by a proxy whose `env` is empty.
  * @param marked - The text of the bundle with the markers.
  */
 export function unmarkHostGlobals(marked: string): { define: Record<string, string>; banner: string } {
@@ -118,7 +118,8 @@ export interface Import {
 
 /**
  * Throws BAD_OPTION, naming the file, if any of the user's own files uses a host global or a forbidden Node.js module.
- * @param marked - A bundle printed with `MARK_HOST_GLOBALS`, and its source map with paths relative to `directory`.
+ * @param marked - The bundle that esbuild has produced with `MARK_HOST_GLOBALS`, and its source map.
+ * @param directory - The directory of the machine's module. The paths in the source map are relative to it.
  */
 export function checkHostAccess(
   marked: { readonly code: string; readonly map: string },

@@ -100,8 +100,9 @@ export class CodeLibrary {
   }
 
   /**
-   * Whether `code` was made from the same source as the worker's own code. The hash of a bundle also covers the version
-   * of its runtime (`MachineRuntime`), so the same source has another hash for each earlier version.
+   * Whether `code` was made from the same source as the worker's own code. A bundle's hash also covers the version of
+   * its runtime (`MachineRuntime`). So `code` also counts if it has the hash that the worker's source would get with an
+   * earlier version of the runtime.
    */
   isOwnSource(code: MachineCode): boolean {
     return isSameCode(code, this.own) || this.#earlierHashes.includes(code.hash);

@@ -24,7 +24,8 @@ let loads = 0;
  * bundle. This function replaces globals, so call it only in a thread that is reserved for the state machine.
  * @param home - The URL of the worker's module. The search for native packages starts in its directory.
  * @param mayBeLogged - True if the code may come from the replicated log. A module that exports several possible state
- *   machines is normally refused. But logged code must still load, so its default export is then used.
+ *   machines is then not refused, and its default export is used. Earlier versions of scriptorium accepted such
+ *   modules, and the code that they logged must still load.
  * @throws What the module's top level throws.
  */
 export async function loadProgram(program: Program, home: string, mayBeLogged = false): Promise<unknown> {

@@ -32,11 +32,12 @@ function hasBinary(directory: string): boolean {
 }
 
 /**
- * Finds the installed package with this name and version. Returns a function that loads the package, or a path inside
- * it. The package may be installed under any alias, so that two versions can coexist during a deploy.
+ * Finds the installed package with this name and version, or throws. The package may be installed under any alias, so
+ * that two versions can coexist during a deploy. The search first tries `directory`, where the package was when the
+ * bundle was made, and then every `node_modules` in or above `home`.
  *
- * The search begins at `directory`, relative to `home`, and continues in every `node_modules` in or above `home`.
- * Throws if the package is not found.
+ * @param home The directory of the module that this worker was started with. `directory` is relative to it.
+ * @returns A function that requires the package. Its argument is a subpath such as `/sync`, or '' for the main module.
  */
 export function findPackage({ name, version, directory }: NativePackage, home: string): (inside: string) => unknown {
   for (const root of candidates(resolve(home, directory), home)) {

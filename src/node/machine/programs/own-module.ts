@@ -16,7 +16,8 @@ const IMPORTS_TESTING = /(?:require\(|import\(|from ?)["']scriptorium\/testing["
 
 /** Throws BAD_OPTION if `text`, the code of the module at `path`, contains an application or a test. */
 export function checkOwnModule(path: string, text: string): void {
-  // This text is part of scriptorium's own code, so a module that contains it has scriptorium bundled into it.
+  // The string DEFINED_MACHINE_KEY occurs in scriptorium's own code. So if the module contains that string, a bundler
+  // has copied scriptorium into the module.
   if (text.includes(DEFINED_MACHINE_KEY))
     throw wrongPlace(path, `the state machine is in ${path}, which a bundler has joined with a copy of scriptorium`);
   const server = IMPORTS_PACKAGE.test(text) ? STARTS_SERVER.exec(text)?.[0] : undefined;

@@ -160,7 +160,11 @@ const bySource = (one: Copy, other: Copy): number => one.source - other.source |
 const mismatch = (): ScriptoriumError =>
   new ScriptoriumError('CORRUPT', 'the plan of a data blob does not match the bytes that this disk has');
 
-/** Copies one range into `dataBlob`. `bytes` holds the range's source, beginning at the source's offset `start`. */
+/**
+ * Copies one range of a source, which is a command or another data blob, into `dataBlob`.
+ * @param bytes - A part of the source that contains the range.
+ * @param start - The offset in the source at which `bytes` begins.
+ */
 function place(
   { offset, length, to }: Omit<Copy, 'source'>,
   bytes: Uint8Array,

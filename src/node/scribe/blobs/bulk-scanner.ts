@@ -22,12 +22,12 @@ import { decodeBatch, STUB_BYTES } from '../../../wire/batch/batch.ts';
 import { blocksIn } from '../../../wire/blob.ts';
 import type { JournalStore } from '../log-store.ts';
 
-/** How long a request waits for this scribe's log to catch up. */
+/** How long `reach` and `until` wait for this scribe's log to catch up. */
 const LAG_MILLIS = 2000;
 /**
- * For this long after a bulk batch was found damaged, `keep()` fails. The batch therefore stays in the log, where it
- * can be repaired. After this time, `keep()` succeeds and leaves a gap in the batch's data blob. Without this limit, a
- * batch that no scribe can read would block log compaction forever.
+ * `keep()` fails for this long after a bulk batch was found damaged. The scribe then cannot drop the batch from its
+ * log, where it can still be repaired. After this time, `keep()` succeeds and leaves a gap in the batch's data blob.
+ * Without this limit, a batch that no scribe can read would block log compaction forever.
  */
 const REPAIR_MILLIS = 30_000;
 
@@ -53,7 +53,7 @@ export class BulkScanner {
   readonly #waiting = new Set<() => void>();
   /** For each bulk batch that could not be read: the time of the first failed read, by the batch's index. */
   readonly #damaged = new Map<Index, number>();
-  /** True from the start of a `keep` until a `keep` has succeeded. */
+  /** True if the latest call of `keep` is still running or has failed. */
   #isSaveDue = false;
   /** The out-of-line values up to this index no longer depend on the log, because `keep` has saved their positions. */
   #keptThrough: Index = 0;
@@ -143,8 +143,8 @@ export class BulkScanner {
 
   /**
    * Makes the scanner skip the entries up to `index`. Call this before a snapshot replaces the log up to that index.
-   * All entries up to `index` then count as committed, but the journal may still hold uncommitted entries from an old
-   * leader there. Those must not be scanned.
+   * The snapshot makes all those indexes count as committed. But at those indexes the journal may still hold an old
+   * leader's entries that were never committed, and the scanner must not process them.
    */
   skipTo(index: Index): void {
     this.scanned = Math.max(this.scanned, index);
@@ -194,7 +194,8 @@ export class BulkScanner {
     this.#lastDataBlob = Math.max(this.#lastDataBlob, run.dataBlob === 0 ? index : run.dataBlob);
     if (run.blocks === 0 || !wants(run.dataBlob)) return;
     await files.kept.hold(run.segment);
-    // Before `hold` took effect, journal compaction may have moved the batch and freed the segment. If so, start over.
+    // Journal compaction may have moved the batch and freed its segment before `hold` could protect that segment. If
+    // the batch has moved, start over.
     if (this.#next(index - 1, index)?.segment !== run.segment) await this.#take(index);
     else if (wants(run.dataBlob)) files.addRun(run);
   }

@@ -67,7 +67,7 @@ export interface KeeperOptions {
 }
 
 interface WaitingFacts extends Unarchived {
-  /** Total size of the data blobs on this disk that the newest catalog declares dead. */
+  /** Total size of the data blobs on this disk that the newest waiting catalog declares dead. */
   readonly deadBytes: number;
   readonly isShortOfSpace: boolean;
 }
@@ -75,12 +75,12 @@ interface WaitingFacts extends Unarchived {
 /**
  * Holds back catalogs until the archive has the log up to their index. By then, the archive also has every data blob
  * that they declare dead, so the scribe's copy can go. The wait ends early if the dead data blobs take more than
- * `maxUnarchivedBytes`, or if they take any space on a disk that is short of it.
+ * `maxUnarchivedBytes`, or if the disk is short of space and holds any of them.
  */
 export class WaitingCatalogs {
   /**
-   * The oldest waiting catalog is kept in addition to the newest. With only the newest, an archive that always lags a
-   * little would never let any catalog take effect. Such an archive does reach the index of the oldest.
+   * Two waiting catalogs are kept: the oldest and the newest. If each catalog replaced the previous one, an archive
+   * that always lags a little might never reach the waiting catalog's index, and no catalog would take effect.
    */
   #oldest: DataBlobCatalog | null = null;
   #newest: DataBlobCatalog | null = null;
@@ -126,7 +126,7 @@ export class DataBlobKeeper {
   #cancelRetry = (): void => {};
   #isStopped = false;
   #isFull = false;
-  /** Size in bytes of the data blob that was last offered, as an estimate for the next. */
+  /** Size in bytes of the data blob that this scribe was last asked to store, as an estimate for the next. */
   #lastSize = 0;
   /** The total space for data blobs in bytes, used or not; undefined before the first measurement. */
   #spaceBytes: number | undefined;
@@ -260,8 +260,8 @@ export class DataBlobKeeper {
   }
 
   /**
-   * Resolves with the number of bytes that this disk can still take for out-of-line values. `bytes` is the size of the
-   * values that are waiting at the leader, or 0. If those values do not fit, the disk counts as full.
+   * Resolves with the number of bytes that this disk can still take for out-of-line values.
+   * @param bytes The size of the values that are waiting at the leader, or 0. If they do not fit, `isFull` is set.
    */
   async spaceForOutOfLineValues(bytes: number): Promise<number> {
     const headroom = this.#count >= MAX_DATA_BLOBS ? 0 : (await this.#options.headroomBytes()) - this.#promisedBytes;

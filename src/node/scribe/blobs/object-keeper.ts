@@ -37,9 +37,10 @@ export class ObjectKeeper {
   /**
    * Stores an object. Rejects like `ObjectStore.store`, and also with SNAPSHOT_REFUSED and OVERLOADED.
    *
-   * @param known Given when the object is copied from another scribe, so that its size (`bytes`) is known in advance.
-   *   Such an object is refused immediately if the disk has no room. `covers` is the last log index of a snapshot that
-   *   is new to this scribe, and otherwise 0. To make room, only unverified snapshots up to that index are dropped.
+   * @param known Given only when the object is copied from another scribe.
+   * @param known.bytes The object's size. The object is refused immediately if the disk has no room for it.
+   * @param known.covers For a snapshot that is new to this scribe, the last log index that it covers; otherwise 0. If
+   *   the disk is full, unverified snapshots are dropped: those up to this index, or all of them without `known`.
    */
   async store(
     kind: ObjectKind,

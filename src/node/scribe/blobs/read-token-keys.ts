@@ -2,8 +2,9 @@
  * The secret keys behind read tokens. A worker fetches the current key from this scribe, and uses it to sign (with a
  * MAC) the ranges of data blobs that a client may read. The scribe checks the MAC when the client asks for the ranges.
  *
- * Keys exist only in memory and are replaced often, and a token expires with its key. So expiry needs no synchronized
- * clocks. Also, a worker whose certificate is revoked loses the ability to make valid tokens when its last key expires.
+ * Keys exist only in memory and are replaced often. A token expires with its key, and only this scribe decides when
+ * that is, so no synchronized clocks are needed. A worker whose certificate is revoked gets no new key, so it can make
+ * valid tokens only until its last key expires.
  */
 import { timingSafeEqual } from 'node:crypto';
 import type { Clock } from '../../../base/clock.ts';

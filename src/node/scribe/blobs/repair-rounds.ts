@@ -49,8 +49,8 @@ export class RepairRounds {
   }
 
   /**
-   * Waits until `bytes / bytesPerMilli` milliseconds have passed since the time `since`, which enforces the rate limit.
-   * Returns the current time, to be passed as `since` in the next call. Rejects if `stop` has been called.
+   * Enforces a rate limit: waits until transferring `bytes` at `bytesPerMilli` would have ended, had it begun at the
+   * time `since`. Returns the current time, to be passed as `since` in the next call. Rejects after `stop`.
    */
   async throttle(since: number, bytes: number, bytesPerMilli = FETCH_BYTES_PER_MILLI): Promise<number> {
     const early = since + bytes / bytesPerMilli - systemClock.now();
@@ -88,7 +88,8 @@ export class RepairRounds {
       if (error === undefined) this.#alarms.clear(FAILING_REPAIR);
       else {
         this.#retryAt = now + Math.min(Math.max(now - since, MIN_RETRY_MILLIS), MAX_RETRY_MILLIS);
-        // A newer snapshot or catalog can make a round fail harmlessly, so raise the alarm only if two fail in a row.
+        // A round can fail harmlessly if a newer snapshot or catalog arrives while it runs. So raise the alarm only if
+        // two rounds fail in a row.
         if (this.#hasFailed)
           this.#alarms.raise(FAILING_REPAIR, 'a blob could not be fetched or repaired', { cause: error });
         else this.#pauseMillis = SOON_MILLIS;

@@ -36,14 +36,14 @@ import { RepairRounds } from './repair-rounds.ts';
 
 const SCRUB_BYTES_PER_MILLI = (8 * 1024 * 1024) / 1000;
 /**
- * A pass of the scrubber reads every blob once. The pause after a pass is the minimum plus 100 times the duration of
- * the pass, but at most the maximum.
+ * A pass of the scrubber reads every blob once. The pause after a pass is MIN_SCRUB_PAUSE_MILLIS plus 100 times the
+ * duration of the pass, but at most MAX_SCRUB_PAUSE_MILLIS.
  */
 const MIN_SCRUB_PAUSE_MILLIS = 2000;
 const MAX_SCRUB_PAUSE_MILLIS = 6 * 3600_000;
 /**
- * Caps the duration of a pass, as used to compute the pause. Each read counts for at most this long on average, plus
- * its share of the rate limit. Otherwise one stall of the disk, times 100, would postpone the next pass for minutes.
+ * Without a cap on the duration of a pass, one stall of the disk, times 100, would postpone the next pass for minutes.
+ * The cap allows this much time for each read, plus the time that its bytes take at SCRUB_BYTES_PER_MILLI.
  */
 const MAX_SCRUB_STEP_MILLIS = 50;
 /** A round stops fetching data blobs after this time, so that the next round can fetch an urgently needed snapshot. */
@@ -94,9 +94,9 @@ export class BlobRepair {
   missingDataBlobs: readonly Pick<FoundDataBlob, 'id' | 'size'>[] = [];
   readonly repaired = { objects: 0, dataBlobs: 0 };
   /**
-   * True if the last round fetched all objects and data blobs that were available, and had little to do: at most one
-   * data blob was absent. A round with more to do takes so long that the other scribes could be far ahead again by its
-   * end. A joining scribe does not become a voter until this is true.
+   * A joining scribe does not become a voter until this is true. It is true if the last round fetched all objects and
+   * data blobs that were available, and had found at most one data blob absent. A round that must fetch more takes so
+   * long that the other scribes could be far ahead again by its end.
    */
   hasCaughtUp = false;
   readonly #store: RepairParts;
@@ -120,8 +120,8 @@ export class BlobRepair {
   }
 
   /**
-   * True if this scribe needs the data blob, and its copy is absent or incomplete. False if the copy is damaged, or if
-   * the assembler is about to build it.
+   * True if this scribe needs the data blob, and its copy is absent or incomplete. A damaged copy does not count, since
+   * the status lists it as damaged and not as missing. Nor does a data blob that assembler.ts is about to build.
    */
   isShortOf({ id, size }: Pick<FoundDataBlob, 'id' | 'size'>): boolean {
     const { files, dataBlobs, assembler } = this.#store;
@@ -157,8 +157,8 @@ export class BlobRepair {
     const failures = errors.filter((error) => codeOf(error) !== 'RANGE_GONE');
     const answered = Math.min(answers.length, described.answers.length);
     this.hasCaughtUp = 2 * answered >= links.length && hasDataBlobs && failures.every(isLost);
-    // If the metadata of a file is damaged, the scribe cannot tell what the file holds. Delete such files only when
-    // they cannot be needed: all scribes have answered, and no blob is missing here.
+    // If the metadata of a file is damaged, the scribe cannot tell what the file holds, and calls it "unknown". Delete
+    // such files only when they cannot be needed: all scribes have answered, and no blob is missing here.
     if (answered > 0 && answered === links.length && hasDataBlobs && errors.length === 0 && !this.#isStartMissing) {
       for (const id of labels.unknown) labels.drop(id);
       files.kept.forgetUnknown();
@@ -219,9 +219,10 @@ export class BlobRepair {
   }
 
   /**
-   * Fetches missing and damaged data blobs, and adds any failures to `errors`. `lists` are the answers of the other
-   * scribes, and `covered` is the last index of their newest snapshot. Resolves with true if at most one data blob was
-   * absent, and the round had time to try every fetch.
+   * Fetches missing and damaged data blobs, and adds any failures to `errors`. Resolves with true if at most one data
+   * blob was absent, and the round had time to try every fetch.
+   * @param lists The data blobs that each of the other scribes has listed.
+   * @param covered The last log index that the newest snapshot of the other scribes covers.
    */
   async #repairDataBlobs(lists: readonly DataBlobList[], covered: number, errors: unknown[]): Promise<boolean> {
     const { files, dataBlobs, scanner, options } = this.#store;
@@ -236,16 +237,16 @@ export class BlobRepair {
       dataBlobs.catalog,
     );
     // This scribe normally builds a data blob from its own log, when the scanner (bulk-scanner.ts) reaches the entries
-    // with the content. So a fetch is due only once the scanner has passed those entries. A joining scribe may never
-    // receive the entries that the newest snapshot covers, so it also fetches the data blobs that began in them. (The
-    // id of a data blob is the index of the entry that opened it.)
+    // with the content. So a fetch is due only once the scanner has passed those entries.
+    // A joining scribe, however, may never receive the entries up to `covered`. So it also fetches the data blobs that
+    // began in those entries. The id of a data blob is the index of the entry in which it began.
     const due = found.filter(
       ({ id, lastIndex }) => lastIndex <= scanner.scanned || (options.isJoining() && id <= covered),
     );
     const elsewhere = new Set(found.map(({ id }) => id));
-    // Look for needed data blobs that no other scribe has. Take the needed ids from the newest received catalog, even
-    // if it has not taken effect yet. A catalog takes effect only when the archive has reached the catalog's index. But
-    // a lost data blob stalls the archive, so the catalog that would reveal the loss might never take effect.
+    // Look for needed data blobs that no other scribe has. The catalog says which are needed. Use the newest received
+    // catalog, even if it has not taken effect yet. It takes effect only when the archive has the log up to the
+    // catalog's index, and that may never happen, because a lost data blob stalls the archive.
     const { live, open } = dataBlobs.receivedCatalog;
     const nowhere = [
       ...live.filter((id) => !open.includes(id)).map((id) => ({ id, size: 0 })),
@@ -262,7 +263,7 @@ export class BlobRepair {
     this.hasCaughtUp &&= isLittle;
     let spentMillis = 0;
     let { spareBytes } = dataBlobs;
-    // First fetch the needed data blobs. Then, while there is room, take back the cold data blobs that are absent here,
+    // First fetch the needed data blobs. Then, while there is room, fetch the cold data blobs that are absent here,
     // newest first.
     for (const dataBlob of [...due.filter(isWanted), ...due.filter(({ id }) => !dataBlobs.wants(id)).reverse()]) {
       this.rounds.signal.throwIfAborted();
@@ -284,8 +285,8 @@ export class BlobRepair {
   }
 
   /**
-   * Fetches one data blob. Some of its blocks may be lost on all scribes. The other blocks are then still stored,
-   * unless this scribe already has a damaged copy. A damaged copy is replaced only by a complete one.
+   * Fetches one data blob. If some of its blocks are lost on all scribes, the remaining blocks are still stored. But if
+   * this scribe already has a damaged copy, the fetch then fails, because only a complete copy may replace it.
    */
   async #fetchDataBlob({ id, size, sources }: FoundDataBlob): Promise<void> {
     const { files, dataBlobs, options } = this.#store;

@@ -171,8 +171,8 @@ export class BlobService {
         return await scanner.reach(call.through).then(() => scanner.keep());
       case 'retainDataBlobs': {
         if (!dataBlobs.hear(call.catalog)) return;
-        // If the new catalog lists a data blob that this scribe should already have, `missed` starts a repair, which
-        // fetches the data blob from the other scribes.
+        // The new catalog may list a data blob that this scribe should already have, but lacks. In that case, call
+        // `missed` to start a repair, which fetches the data blob from the other scribes.
         const isAbsent = (id: number): boolean =>
           id <= scanner.scanned && dataBlobs.wants(id) && files.find(id) === undefined;
         return call.catalog.live.some((id) => isAbsent(id) && !assembler.isPlanned(id)) ? missed() : undefined;
@@ -214,8 +214,8 @@ export class BlobService {
   async #markVerified(id: ObjectId, verification: Verification): Promise<void> {
     const object = this.#store.labels.find(id);
     if (object === undefined) this.#store.missed();
-    // A new verification must replace the stored one even if the worker's clock is behind. So make sure that the new
-    // one has the later time.
+    // A new verification must replace the stored one even if the worker's clock is behind. So raise its time, if
+    // necessary, to just after the time of the stored one.
     const verifiedMillis = Math.max(verification.verifiedMillis, (object?.verification?.verifiedMillis ?? -1) + 1);
     await this.#store.objects.markVerified(id, { ...verification, verifiedMillis });
   }

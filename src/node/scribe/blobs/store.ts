@@ -170,9 +170,12 @@ export class BlobStore {
   }
 
   /**
-   * Runs two steps. The first saves the positions of the out-of-line values in the journal's segments, if the scanner's
-   * last attempt to save them has failed. The second compacts the kept segments. Compaction runs even if the first step
-   * fails, because either step may free the disk space that the other needs.
+   * Runs two steps:
+   * - `keep`: the scanner durably saves where the out-of-line values lie in the journal's segments. This step is only a
+   *   retry, and does nothing unless the scanner's last save has failed.
+   * - `compact`: compacts the kept segments.
+   *
+   * The second step runs even if the first fails, because either step may free the disk space that the other needs.
    */
   async #keepAndCompact(): Promise<void> {
     const { alarms } = this.options;

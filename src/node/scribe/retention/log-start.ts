@@ -7,8 +7,10 @@
  *   snapshot is stored, so without the reserve, a disk that the log had filled could never be freed. While the space
  *   cannot be reserved, commands wait.
  *
- * `moveUp` does both jobs once. log.ts calls it whenever the snapshots or the free space change, and calls `durable` as
- * the log grows. Constants whose names end in `_SEGMENTS` are sizes, as fractions of one segment of the journal.
+ * `moveUp` does both jobs once. log.ts calls `moveUp` whenever the snapshots or the free space change. As the log
+ * grows, log.ts calls `durable()`, which runs `moveUp` from time to time.
+ *
+ * Constants whose names end in `_SEGMENTS` are sizes, as fractions of one segment of the journal.
  */
 import type { Clock } from '../../../base/clock.ts';
 import { assert } from '../../../core/assert.ts';
@@ -29,8 +31,9 @@ const PLAN_SEGMENTS = 1 / 256;
 /** The free space is measured again when the log has grown by this much. */
 const MEASURE_SEGMENTS = 1 / 8;
 /**
- * The size of the log decides when the next snapshot is due. A batch with a live out-of-line value counts for at most
- * this many bytes, because a snapshot would not free the value's space, and replaying the log does not read the value.
+ * The next snapshot is due when the log has grown to a certain size. A batch whose out-of-line value is still needed
+ * counts towards that size with at most this many bytes. The reason is that a snapshot would not free the value's
+ * space, and that replaying the log does not read the value.
  */
 const MAX_COUNTED_BYTES = 64 * 1024;
 /**
@@ -54,9 +57,10 @@ interface Kept extends KeptSnapshot {
 }
 
 /**
- * The minimum size of the reserve, and also of the journal's headroom, the space that commands must leave free there.
- * The reserve needs this much for a small snapshot. The headroom is for the first entry of a new leader and for
- * membership changes.
+ * The minimum of two sizes:
+ * - The reserve. It needs this much for a small snapshot.
+ * - The journal's headroom, the space that commands must leave free in the journal. The headroom is for the first entry
+ *   of a new leader and for membership changes.
  */
 const MIN_HEADROOM_SEGMENTS = 1 / 16;
 /**
@@ -109,8 +113,8 @@ export function snapshotReserveOf({ freeBytes, segmentBytes, snapshotBytes, logB
 }
 
 /**
- * Returns the space that data blobs must leave free; this is not the size of the reserve file. It is one segment more
- * than the threshold of `isShortOfSpace`, so that the log has room to grow.
+ * Returns the space that data blobs must leave free on the disk. It is one segment more than the threshold of
+ * `isShortOfSpace`, so that the log has room to grow. For the size of the reserve file, see `snapshotReserveOf`.
  */
 const reserveOf = ({ segmentBytes, snapshotBytes, logBytes }: DiskFacts): number =>
   snapshotBytes + logBytes + 2 * segmentBytes;
@@ -134,17 +138,17 @@ export class LogStart {
   /** True while `#hasKept` is preserving out-of-line values in the background. */
   #isKeeping = false;
   /**
-   * Set only during the `moveUp` that `#hasKept` runs after its attempt to preserve out-of-line values. It names the
-   * snapshot up to which it tried, so that this `moveUp` does not start the same attempt again.
+   * When `#hasKept` has tried to preserve the out-of-line values up to a snapshot, it runs `moveUp` again. During that
+   * run, this field holds the snapshot, so that the run does not start the same attempt again. Otherwise it is null.
    */
   #keptFor: Kept | null = null;
   #isReserving = false;
   /** True if the last attempt to resize the reserve failed for lack of space. */
   #isReserveShort = false;
-  /** The log's size counter (`LogSizes.position`) when `moveUp` last ran. `#plannedMillis` is the time of that run. */
+  /** The count of appended bytes (`LogSizes.position`) when `moveUp` last ran. `#plannedMillis` is that run's time. */
   #plannedAt = 0;
   #plannedMillis = 0;
-  /** The log's size counter when growth last triggered a measurement of the free space. */
+  /** The count of appended bytes when the log's growth last triggered a measurement of the free space. */
   #measuredAt = 0;
 
   constructor(parts: LogStartParts) {
@@ -205,7 +209,8 @@ export class LogStart {
     this.#reserve(disk);
     const before = this.#facts(disk);
     // If the start does not move, choose the snapshot at the current start, because the core takes its configuration
-    // from that snapshot. The core may still lack the snapshot if it was lost and then stored again.
+    // from that snapshot. Usually the core has it already. But if the snapshot was lost from the disk and has been
+    // stored again since, it may not have been passed to the core yet.
     const start =
       nextStart(before) ?? before.snapshots.findLast(({ isWhole, index }) => isWhole && index === before.logStart);
     if (

@@ -4,10 +4,14 @@
  * starts at index 0, or right after a whole snapshot on the same disk. Moving the start to a newer snapshot drops the
  * entries that this snapshot covers.
  *
- * Old entries ("history") are still useful to the archive and to readers that lag. So the start stays at an older
- * snapshot until the configured retention has passed, the archive has the entries, and no reader holds them (holds.ts).
- * None of these three waits lets the log grow without bound: each ends at some size of the log. All three are skipped
- * when the disk is short of space.
+ * Old entries ("history") are still useful to the archive and to readers that lag. So before the start moves to a newer
+ * snapshot, the scribe waits for three things:
+ * - The configured retention has passed.
+ * - The archive has the entries.
+ * - No reader holds the entries (holds.ts).
+ *
+ * Each wait also ends when the log reaches some size, so the log cannot grow without bound. All three are skipped when
+ * the disk is short of space.
  */
 
 import { assert } from '../../../core/assert.ts';
@@ -17,8 +21,8 @@ import type { Retention } from '../../../wire/objects.ts';
 /**
  * These two factors limit how long a slow reader can keep the log's start from moving to a snapshot. The reader's hold
  * is ignored once the log after that snapshot has `max(HOLD_FACTOR * retention.bytes, HOLD_SHARE * snapshot.bytes)`
- * bytes. HOLD_SHARE matters for a large state: the log grows by about the state's size between two snapshots, which can
- * be far more than `retention.bytes`.
+ * bytes. The second term is for a large state. The log then grows by about the state's size between two snapshots,
+ * which can be far more than `retention.bytes`.
  */
 const HOLD_FACTOR = 3;
 const HOLD_SHARE = 3 / 4;
@@ -87,8 +91,8 @@ export function nextStart<Kept extends KeptSnapshot>(facts: RetentionFacts<Kept>
     if (isHeld) return logBytes >= Math.max(HOLD_FACTOR * retention.bytes, HOLD_SHARE * bytes);
     return logBytes >= retention.bytes || ageMillis >= retention.millis;
   };
-  // If old entries or the snapshot at the log's start are damaged, move the start past the damage immediately. A repair
-  // needs another scribe's copy, and waiting for one may be useless, because the other scribes drop old entries too.
+  // If old entries or the snapshot at the log's start are damaged, move the start past the damage immediately. Waiting
+  // for a repair may be useless: it needs another scribe's copy, and the other scribes may have dropped theirs.
   const isStartSound = logStart === 0 || snapshots.some(({ index, isWhole }) => isWhole && index === logStart);
   const sound = later.find(({ index }) => !isStartSound || index >= firstDamaged);
   return later.findLast((snapshot) => snapshot === sound || isDue(snapshot)) ?? null;
@@ -98,10 +102,13 @@ const isOldestFirst = (snapshots: readonly KeptSnapshot[]): boolean =>
   snapshots.every(({ index }, position) => position === 0 || snapshots[position - 1]!.index <= index);
 
 /**
- * Returns the snapshots to drop. The following are kept: the snapshot at the start of the log, the next whole snapshot
- * after it, the newest whole snapshot, the newest snapshot, and those that are being read. The snapshot at the start
- * and the newest one are kept even if they are damaged, because they may still be repaired. But if a whole snapshot has
- * the same index, it is kept instead.
+ * Returns the snapshots to drop, which are all except these:
+ * - the snapshot at the start of the log, and the next whole snapshot after it;
+ * - the newest snapshot, and the newest whole one;
+ * - up to MAX_HELD snapshots that are being read, unless the disk is short of space.
+ *
+ * The snapshot at the start and the newest one are kept even if they are damaged, because they may still be repaired.
+ * But if the disk also has a whole snapshot with the same index, that one is kept in place of the damaged one.
  */
 export function snapshotsToDrop<Kept extends KeptSnapshot>(facts: RetentionFacts<Kept>): readonly Kept[] {
   const { logStart, snapshots, holds, isShortOfSpace } = facts;

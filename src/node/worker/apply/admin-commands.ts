@@ -5,8 +5,9 @@
  * On the leader, this file appends such orders and reports their outcome. On every worker, it carries out committed
  * skip orders.
  *
- * A worker is *stuck* when it has stopped applying entries before a poison entry (poison-entries.ts). A stuck leader
- * still commits entries, so it can append the skip order. Meanwhile it repeatedly tries to transfer its leadership.
+ * A worker is *stuck* when it has stopped applying entries just in front of a poison entry (poison-entries.ts). A stuck
+ * leader still commits entries, so it can append the skip order. Meanwhile it repeatedly tries to transfer its
+ * leadership.
  */
 import type { Clock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -19,7 +20,10 @@ import type { DriverObserver, WorkerDriver } from '../driver.ts';
 import { stillUnknown } from '../health/cluster-view.ts';
 import type { PoisonEntries } from './poison-entries.ts';
 
-/** How long a worker delays its restart after a skip order, so that its reply to the operator is sent first. */
+/**
+ * A skip order can make a worker restart, to rebuild its state. The restart is delayed by this long, so that the reply
+ * to the operator is sent first.
+ */
 const ANSWER_MILLIS = 100;
 /** The time between two attempts of a stuck leader to transfer its leadership, in election timeouts. */
 const TIMEOUTS_BETWEEN_OFFERS = 2;
@@ -123,7 +127,7 @@ export class AdminCommands implements DriverObserver {
 
   /**
    * Carries out a skip order. If the state machine has already received the skipped entry, or the worker is stuck at or
-   * beyond that entry, the worker restarts to rebuild its state without it.
+   * beyond that entry, the worker restarts and rebuilds its state without the entry.
    * @param index The log index of the entry to skip.
    * @param order The log index of the skip order itself.
    */

@@ -19,7 +19,7 @@ import { baseAfter } from './snapshot-base.ts';
 
 /** Maximum size in bytes of the log entries in one `apply` call. A larger batch gets a call of its own. */
 const RUN_BYTES = 512 * 1024;
-/** One `apply` call has at most this many batches for whose results a caller waits. Results can use much memory. */
+/** Maximum number of batches in one `apply` call whose results a caller is waiting for. Results can use much memory. */
 const MAX_WANTED = 2;
 /**
  * Maximum number of unfinished `apply` calls. The same limit applies separately to `read` calls. With two, the thread
@@ -233,7 +233,7 @@ export class Applier {
   /** Starts as many runs as are allowed, or begins a requested pause. */
   #pump(): void {
     // A code upgrade takes two steps: `upgradeCode`, and then a run that applies the upgrade's own entry. Do not pause
-    // between the two, because the state would match no log index.
+    // between the two, because the state would match no log index. At that point, the queue begins at `#upgradedAt`.
     if (this.#pauses > 0 && this.#queue[0]?.firstIndex !== this.#upgradedAt) {
       if (this.#runs === 0) for (const { resolve } of this.#pausing.splice(0)) resolve();
       return;
@@ -278,8 +278,8 @@ export class Applier {
       (error: unknown) => {
         if (this.#stopped !== null) return;
         // If the new code is missing, this worker must not skip the upgrade on its own, because other workers may have
-        // upgraded and answered clients. So the worker applies entries only up to the one before the upgrade. It keeps
-        // reading the log, because a later entry may order all workers to skip the upgrade.
+        // upgraded and answered clients. So the worker stops applying entries just before the upgrade. It keeps reading
+        // the log, because a later entry may order all workers to skip the upgrade.
         if (isScriptoriumError(error) && error.code === 'CODE_MISSING') {
           this.#poison.stopBefore(index, error.message, false);
           this.#handlers.failed(new ScriptoriumError('STATE_MACHINE_FAILED', error.message, { cause: error }));
@@ -294,8 +294,8 @@ export class Applier {
     assert(this.#runs < MAX_RUNS, 'the number of unfinished runs is bounded');
     assert(batches.length > 0 && batches.length === runnable.length, 'a run has batches, and passes on all of them');
     const { firstIndex } = batches[0] as Batch;
-    // `#mustUpgradeCode` sets `#handed` to the upgrade's index before a run applies that entry. In that case,
-    // `firstIndex` equals `#handed`.
+    // A run normally begins after `#handed`. The exception is the run that applies a code upgrade's own entry, because
+    // `#mustUpgradeCode` has already set `#handed` to that entry's index.
     assert(
       firstIndex > this.#handed || (firstIndex === this.#handed && firstIndex === this.#upgradedAt),
       'the state machine gets each entry once, in log order',
@@ -342,7 +342,7 @@ export class Applier {
           if (answer instanceof Uint8Array) reader.resolve(answer);
           else reader.reject(answer);
         }
-        // Remember a copy of the query, because the caller may now reuse its buffer.
+        // Remember the call's first query as a sample. Copy it, because the caller may now reuse its buffer.
         if (answers[0] instanceof Uint8Array && (ready[0] as Query).reader.isHint !== true)
           this.#recentQueries[this.#answered++ % RECENT_QUERIES] = new Uint8Array((ready[0] as Query).query);
         // If the answers are large, the host answers only the first queries. Queue the remaining queries again.

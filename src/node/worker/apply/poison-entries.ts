@@ -5,7 +5,7 @@
  *
  * This file also tracks two other reasons to stop before an entry:
  *
- * - The entry is a state hash that the worker's own state does not match. The state has then "diverged".
+ * - The entry holds the leader's state hash, and the worker's own hash differs. The worker's state has then "diverged".
  * - The entry is a code upgrade whose code the worker does not have.
  *
  * A worker keeps one `PoisonEntries` across all restarts of its state machine.
@@ -42,8 +42,10 @@ export class PoisonEntries {
 
   /**
    * Stops this worker before the entry `index`. Does nothing if the entry is already skipped: the skip order may have
-   * arrived while the state machine was dying. Pass `maySkip` as false if the fault lies with this worker and not with
-   * the entry. This worker then refuses requests to skip the entry.
+   * arrived while the state machine was dying.
+   *
+   * @param maySkip - False if the fault lies with this worker and not with the entry. This worker then refuses requests
+   * to skip the entry.
    */
   stopBefore(index: Index, cause: string, maySkip = true): void {
     if (this.#skipped.has(index)) return;
@@ -54,8 +56,9 @@ export class PoisonEntries {
   }
 
   /**
-   * Stops this worker before the entry `index`, a state hash that its state does not match. `start` is the index of the
-   * snapshot from which that state was built.
+   * Stops this worker before the entry `index`, because the state hash in that entry differs from the worker's own.
+   *
+   * @param start - The index of the snapshot from which the worker's state was built.
    */
   diverged(index: Index, cause: string, start: Index): void {
     this.#divergedFrom = start;
@@ -79,8 +82,8 @@ export class PoisonEntries {
 
   /**
    * Returns true if restoring the snapshot at `index` may let this stopped worker continue. A snapshot at or after
-   * `stuckAt` always does. If the state has diverged, any entry since the snapshot from which it was built may be the
-   * cause. So any newer snapshot may help, even one before `stuckAt`.
+   * `stuckAt` always does. If the state has diverged, the cause may be any entry that was applied after the snapshot
+   * `#divergedFrom`. So any snapshot that is newer than that one may help, even if it is before `stuckAt`.
    */
   isHelpedBy(index: Index): boolean {
     return this.#stuckAt !== null && (this.#stuckAt <= index || (this.#isDiverged && this.#divergedFrom < index));

@@ -71,9 +71,9 @@ export class PoisonWatch {
     if (stuckAt === null) return;
     const scribes = await peers.scribes(members.memberAddresses);
     const newest = Math.max(0, ...scribes.map(({ status }) => status.snapshot?.index ?? 0));
-    // After a state hash mismatch, even a snapshot from before `stuckAt` may help. Try each such snapshot only once: if
-    // it cannot be restored, the worker would otherwise restart forever. `options.needs` is the index of the snapshot
-    // that the last restart asked for.
+    // If the worker has diverged, the cause may lie before `stuckAt`, so even an earlier snapshot may help. Try each
+    // such snapshot only once, or a snapshot that cannot be restored would make the worker restart forever.
+    // `options.needs` is the index of the snapshot that the last restart asked for.
     const hasTried = newest < stuckAt && newest === options.needs;
     if (hasTried || !options.poison.isHelpedBy(newest)) return;
     const message = `this worker has stopped before entry ${stuckAt}, and a snapshot may get it past that entry`;

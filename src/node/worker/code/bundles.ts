@@ -46,9 +46,9 @@ export async function fetchBundle(place: BundlePlace, code: MachineCode): Promis
 }
 
 /**
- * Stores the bundle, and resolves when a quorum of scribes has it. With TLS, the stored bundle is signed by this worker
- * or by another whose certificate has the same issuer. Rejects with TOO_LARGE, or with a scribe's error such as
- * NO_SPACE or UNREACHABLE.
+ * Stores the bundle, and resolves when a quorum of scribes has it. With TLS, this worker signs the bundle, unless the
+ * scribes already have a copy that was validly signed with a certificate from the same issuer as this worker's. Rejects
+ * with TOO_LARGE, or with a scribe's error such as NO_SPACE or UNREACHABLE.
  */
 export async function storeBundle(place: BundlePlace, configuration: Configuration, bundle: Bundle): Promise<void> {
   const { access, scribes, signal } = place;

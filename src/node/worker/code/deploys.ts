@@ -9,7 +9,8 @@
  * An automatic deploy upgrades only to code that has passed a dry run on a copy of the state (dry-run.ts).
  *
  * An operator's upgrade does not restart the workers, so an automatic deploy would bring back the code that they were
- * started with. To prevent this, the operator's code upgrade lists that code in its `overrides`.
+ * started with. To prevent this, the operator's code upgrade has a list, `overrides`, of the code that it replaces.
+ * Code in that list is not deployed automatically.
  */
 
 import { FAILING_JOB } from '../../../base/alarms/kinds.ts';
@@ -67,7 +68,10 @@ export class Deploys {
   #isNaming = false;
   /** Number of polls in a row in which all workers wanted the same new code. */
   #agreeing = 0;
-  /** The key (see `#keyOf`) of the code that was last stored on the scribes; null if the code must be stored again. */
+  /**
+   * The key of the code that was last stored on the scribes, or null if the code must be stored again. Besides the
+   * code's hash, a key holds the term and the index of the configuration (see `#keyOf`).
+   */
   #stored: string | null = null;
   /** The earliest time for the next attempt to store the running code, on the monotonic clock. */
   #storeAt = 0;
@@ -122,8 +126,9 @@ export class Deploys {
   }
 
   /**
-   * Carries out one step of an operator's deploy: `try` is the dry run, and `order` appends the code upgrade. `replay`
-   * appends an upgrade after which the workers rebuild their state from the log.
+   * Carries out one step of an operator's deploy.
+   * @param step - `try` is the dry run, and `order` appends the code upgrade. `replay` appends a code upgrade after
+   *   which the workers rebuild their state by replaying the log with the new code.
    * @param condition - For `order`: a query that the new code must answer without an error on the newest state.
    */
   async upgradeCode(
@@ -140,7 +145,8 @@ export class Deploys {
     const overrides = named.filter((entry, at) => named.findIndex((other) => isSameCode(other, entry)) === at);
     const to = { file, hash, overrides: overrides.slice(0, MAX_OVERRIDES) };
     if (step === 'replay') return await this.#replay(to);
-    // The step `try` calls `#verify` only on a leader, and this worker may not have been the leader then.
+    // A snapshot of the running code must have been verified before the upgrade. The step `try` does that only on a
+    // leader, and this worker may not have been the leader then.
     if (this.#verified !== this.#keyOf(code)) await this.#verify(to).catch(notOrdered);
     await this.#store(to);
     await this.#order(to, condition);
@@ -153,9 +159,10 @@ export class Deploys {
   }
 
   /**
-   * The code that this worker was started with, if it should be deployed; otherwise null.
-   * - If the cluster runs other code, it should be deployed, unless `overrides` shows that an operator has replaced it.
-   * - If the cluster already runs this code, it is deployed again only to clear a remaining list of `overrides`.
+   * The code that this worker was started with (its own code), if that code should be deployed; otherwise null.
+   * - If the cluster runs other code, the own code is wanted, unless `overrides` shows that an operator replaced it.
+   * - If the cluster already runs the own code, it is wanted only if the logged code still has `overrides`. Deploying
+   *   the same code again clears that list.
    */
   get #wanted(): MachineCode | null {
     const logged = this.#worker.host.loggedCode;
@@ -226,7 +233,10 @@ export class Deploys {
     await this.#store(to);
   }
 
-  /** Takes and verifies a snapshot with the running code, because the upgrade to `to` would lose what it leaves out. */
+  /**
+   * Takes a snapshot with the running code, and verifies it. The code `to` will start from such a snapshot, so any
+   * state that the snapshot leaves out would be lost in the upgrade.
+   */
   async #verify(to: MachineCode): Promise<void> {
     const key = this.#keyOf(this.#worker.host.code);
     await verifyOldCode(this.#snapshots, to);
@@ -298,9 +308,10 @@ export class Deploys {
   }
 
   /**
-   * Appends the upgrade to the code `to`, after a last test on the newest state. The test runs one query with the new
-   * code. That query is `condition` if given. Otherwise it is the `dryRunQuery` of the code's runtime, which checks
-   * that the code can work with the state. If neither query exists, the test is skipped.
+   * Appends the upgrade to the code `to`, after a last test in which the new code answers one query on a copy of the
+   * newest state. That query is `condition` if given. Otherwise it is the `dryRunQuery`, which checks that the code can
+   * work with the state. It comes from the framework that the code is written for, such as that of typed machines. If
+   * neither query exists, the test is skipped.
    */
   async #order(to: MachineCode, condition?: Uint8Array): Promise<void> {
     const { host } = this.#worker;

@@ -24,11 +24,14 @@ import type { Shadow } from '../snapshots/shadow.ts';
 import type { Snapshots } from '../snapshots/snapshots.ts';
 import { RecentCommands } from './recent-commands.ts';
 
-/** New code is refused if its snapshot is more than this many times as large as the old code's: it may never end. */
+/**
+ * New code is refused if its snapshot is more than this many times as large as the old code's. Such a snapshot may be
+ * endless.
+ */
 const MAX_GROWTH = 10;
-/** Snapshot blocks that are allowed in addition to MAX_GROWTH, so that a small state may grow by a larger factor. */
+/** Snapshot blocks (256 KiB each) that are allowed on top of that limit, so that a small state may grow more. */
 const SMALL_SNAPSHOT_BLOCKS = 1000;
-/** Limit for the new code's snapshot if the old code has no snapshot to compare with: 64 GiB. */
+/** Limit in blocks for the new code's snapshot, if the old code has no snapshot to compare with. It equals 64 GiB. */
 const MAX_BLOCKS = 256 * 1024;
 
 /**
@@ -41,7 +44,7 @@ export async function verifyOldCode(snapshots: Snapshots, to: MachineCode): Prom
 /**
  * Dry-runs the new code `to` on a copy of the state. Rejects unless the new code:
  * - restores the old code's snapshot,
- * - still lists all `services` as required,
+ * - has each of `services` in its `requiredServices`,
  * - behaves the same after it has restored a snapshot of its own, and
  * - applies the most recent commands without crashing.
  *
@@ -58,8 +61,9 @@ export async function tryCode(
 ): Promise<void> {
   const runtime = await commonRuntime(worker.host.asThread(), to);
   const recent = runtime === null ? null : await RecentCommands.read(worker);
-  // Runs the dry run once, on a new copy. Resolves with false if one of the test queries has killed the copy.
-  // `prober` is the runtime that supplies the probes, or null for no probes.
+  // Runs the dry run once, on a new copy. Resolves with false if a probe or one of `queries` has killed the copy.
+  // `queries` must get the same answers before and after the new code restores its own snapshot. `prober` is the
+  // runtime that supplies the probes, or null for no probes.
   const attempt = (queries: readonly Uint8Array[], prober: MachineRuntime | null): Promise<boolean> =>
     snapshots.withCopy(async (copy) => {
       const { host } = copy;
@@ -81,8 +85,8 @@ export async function tryCode(
         return true;
       });
     });
-  // The test queries include the empty query and the probes, which clients may never send. So a crash on a test query
-  // does not fail the deploy. Instead, try again without `queries`, and after a second crash also without the probes.
+  // Clients may never send the empty query or the probes, so a query that kills the copy does not fail the deploy. The
+  // dry run is then repeated without `queries`. If that copy dies too, it is repeated without the probes as well.
   const queries = [...worker.driver.live.recentQueries, EMPTY_QUERY];
   const isTried = (await attempt(queries, runtime).catch(blameOldCode(to))) || (await attempt([], runtime));
   if (!isTried) await attempt([], null);
@@ -92,7 +96,10 @@ export async function tryCode(
     await blameNewCode(to, async () => refuseFailure(await recent?.findFailure(snapshots, runtime, to)));
 }
 
-/** Like `tryCode`, but resolves with the refusal, if any, and with the old and the new code's answers to `query`. */
+/**
+ * Like `tryCode`, but if the new code is refused, resolves with the reason instead of rejecting. The result also has
+ * the old and the new code's answers to `query`.
+ */
 export async function dryRunWithQuery(
   worker: RunningWorker,
   snapshots: Snapshots,
@@ -129,15 +136,15 @@ async function answerOf(host: MachineHost, query: Uint8Array): Promise<Uint8Arra
 }
 
 /**
- * Pauses new commands, and calls `follow` until the copy of the state has reached the end of the log. `follow` brings
- * the copy up to date, and resolves with the index that the copy has reached.
+ * Pauses new commands, and calls `follow` until the copy of the state has reached the end of the log.
+ * @param follow Applies further entries to the copy, and resolves with the index that the copy has reached.
  */
 export type HoldWrites = (follow: () => Promise<Index>) => Promise<void>;
 
 /**
- * Tests the code `to` on the state after the last entry of the log. Rejects unless a copy of that state can be upgraded
- * to `to`, and then answers `query`. The copy catches up once before `holdWrites` pauses the writes, so that the pause
- * is short.
+ * Tests the code `to` on the state after the last entry of the log. A copy of that state is upgraded to `to`, and must
+ * then answer `query`. Rejects if either step fails. The copy catches up once before `holdWrites` pauses the writes, so
+ * that the pause is short.
  */
 export function tryOnLastState(
   worker: RunningWorker,
@@ -189,9 +196,9 @@ async function checkFit(host: MachineHost, to: MachineCode): Promise<void> {
  * Tests the code `to` for a deploy that takes no snapshot of the running code `from`. A copy replays the log since the
  * last snapshot with `to`. Rejects unless the copy then has the same state hash as the live state.
  *
- * @param use Called after a successful test, while the copy still exists. Its argument `compare` repeats the test: it
- * replays the entries that were committed in the meantime, and rejects if the state hashes differ. Otherwise `compare`
- * resolves with the last index that it has compared.
+ * @param use Called after a successful test, while the copy still exists. It gets a function `compare`, which repeats
+ * the test for the entries that were committed in the meantime. `compare` rejects if the state hashes differ, and
+ * otherwise resolves with the last index that it has compared.
  */
 export async function withReplay(
   worker: RunningWorker,

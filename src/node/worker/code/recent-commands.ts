@@ -64,8 +64,9 @@ export class RecentCommands {
     );
     const answered = this.#batches.slice(deploy + 1);
     const first = answered[0]?.firstIndex ?? 0;
-    // Prefer a start from which all these batches can be tested: the newest snapshot before them, or the start of the
-    // log if there is no such snapshot. If that fails, try the later snapshots, oldest first.
+    // The earlier state is rebuilt from `start`. First try the newest snapshot before these batches, because all of
+    // them can then be tested. If there is no such snapshot, `start` is undefined, and the log is replayed from its
+    // beginning. If the first try fails, try the later snapshots, oldest first.
     const later = this.#starts.filter(({ id }) => id.index >= first).reverse();
     for (const start of [this.#starts.find(({ id }) => id.index < first), ...later]) {
       const batches = answered.filter(({ firstIndex }) => firstIndex > (start?.id.index ?? 0));

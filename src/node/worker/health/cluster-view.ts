@@ -37,7 +37,10 @@ export const unavailableView = (unavailableReason: ScriptoriumError): ClusterVie
   tail: 0,
 });
 
-/** After this many election timeouts without a leader, a worker reports the problem. Most elections end sooner. */
+/**
+ * After this many election timeouts without a message from a leader, a worker reports that the cluster has no leader.
+ * Most elections end sooner.
+ */
 const SILENCES = 4;
 
 /** Whether the last message from a leader is recent enough to believe that the cluster still has a leader. */

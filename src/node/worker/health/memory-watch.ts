@@ -17,13 +17,13 @@ import type { MachineHost } from '../../machine/host.ts';
 
 const POLL_MILLIS = 1000;
 /**
- * A measurement blocks the state machine, so the next one must wait this many times as long as the last one took. After
- * a measurement of 200 ms, the pause is 2 s.
+ * A measurement blocks the state machine, so it is followed by a pause of this many times its duration. After a
+ * measurement of 200 ms, the pause is 2 s.
  */
 const PAUSES_BETWEEN = 10;
 /** Replaces PAUSES_BETWEEN if no entry was applied since the last measurement, because memory is rarely freed then. */
 const IDLE_PAUSES_BETWEEN = 100;
-/** Another worker may take over if its state used less than this fraction of its memory at the last measurement. */
+/** Leadership goes only to a worker whose state needs less than this fraction of that worker's memory limit. */
 const HEADROOM = 1 / 2;
 
 export interface MemoryWatchOptions {

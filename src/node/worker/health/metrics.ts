@@ -100,11 +100,12 @@ export class WorkerMetrics {
 }
 
 /**
- * Number of batches whose send time is kept. If a scribe lags further behind, its delay is measured from the oldest
- * kept batch, and is therefore underestimated.
+ * A scribe's delay is the time from sending a batch until the scribe reports it durable. To measure it, the send times
+ * of this many recent batches are kept. If a scribe lags further behind, its delay is measured from the oldest kept
+ * batch, and is therefore underestimated.
  */
 const KEPT_BATCHES = 256;
-/** How many median delays are kept for each scribe. `sample` adds one at the end of each sampling interval. */
+/** How many median delays are kept for each scribe. `ScribeDelays.sample` adds one after each sampling interval. */
 const KEPT_SAMPLES = 120;
 
 interface Scribe {
@@ -135,13 +136,13 @@ export class ScribeDelays {
     const oldest = Math.max(0, this.#count - KEPT_BATCHES);
     let at = this.#count - 1;
     while (at > oldest && this.#lasts[at % KEPT_BATCHES]! > durable) at -= 1;
-    // `at` is the newest timed batch that the reply covers. Only batches of proposals are timed, so an earlier reply
-    // may have covered that batch already. In that case record nothing, because the delay would be overstated.
+    // `at` is the newest kept batch that the reply covers. Only batches of proposals are kept, so the newly durable
+    // entries may all lie in other batches. Then `at` was durable before this reply, and would overstate the delay.
     if (at < 0 || this.#lasts[at % KEPT_BATCHES]! < firstNew) return;
     scribe.delays.record((now - this.#times[at % KEPT_BATCHES]!) * 1000);
   }
 
-  /** Forgets the timed batches after a change of role or term, because their indexes may be given to other entries. */
+  /** Forgets the kept batches after a change of role or term, because their indexes may be given to other entries. */
   forget(): void {
     this.#count = 0;
     for (const scribe of this.#scribes.values()) scribe.durable = 0;

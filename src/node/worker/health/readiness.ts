@@ -68,7 +68,7 @@ export class Readiness {
       this.#cancel = this.#schedulePoll();
       const input = this.#readInput();
       this.#outages.poll(input, this.#clock.now());
-      // A worker that is unavailable may not know the commit index yet.
+      // Start the history afresh while the worker is unavailable, because it may not know the commit index then.
       this.#seen = input.unavailableReason === null ? [...this.#seen, input].slice(-POLLS_ALLOWED) : [];
     });
   }
@@ -105,7 +105,8 @@ class OutageLog {
   }
 
   #checkScribes({ scribes }: ClusterView, now: number, isEarly: boolean): void {
-    // Do not report a scribe that was removed from the cluster, or one that may not have started yet.
+    // Rebuild `#scribes`, whose members are the only scribes that are reported. This drops a scribe that was removed
+    // from the cluster. During startup it also leaves out a scribe that was never reached, which may still be starting.
     const expected = scribes.filter(
       ({ storageUuid, isReached }) => isReached || !isEarly || this.#scribes.has(storageUuid),
     );

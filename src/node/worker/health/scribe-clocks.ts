@@ -1,7 +1,7 @@
 /**
  * Keeps the timestamps of log entries close to the real time, even if this worker's clock is wrong. The scribes report
- * their clocks. From those reports, this file derives the earliest and the latest possible time, and passes these
- * bounds to the `LoggedClock`, which stamps the entries. The leader raises an alarm if the log's time is far off.
+ * their clocks. From those reports, this file derives the earliest and the latest that the real time can be, and passes
+ * these bounds to the `LoggedClock`, which stamps the entries. The leader raises an alarm if the log's time is far off.
  */
 
 import type { Alarms } from '../../../base/alarms/alarms.ts';
@@ -29,8 +29,8 @@ export class ScribeClocks implements DriverObserver {
   }
 
   /**
-   * Starts updating the bounds. This needs the driver, because only the clocks of voting scribes count, and the driver
-   * knows which scribes vote.
+   * Starts passing the bounds on the real time to the `LoggedClock`. This needs the driver, because only the clocks of
+   * voting scribes count, and the driver knows which scribes vote.
    */
   follow(driver: WorkerDriver): void {
     if (this.#logged.isOverridden) return;

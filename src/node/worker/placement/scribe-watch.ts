@@ -1,7 +1,8 @@
 /**
- * Replaces a dead scribe with a spare. While this worker leads, `ScribeWatch` polls the scribes and spares, lets
- * `Replacement` in the core decide, and requests the resulting membership change. Whether or not the worker leads, it
- * also remembers the zone of each scribe, because a dead scribe can no longer be asked for its zone.
+ * Replaces a dead scribe with a spare. While this worker leads, `ScribeWatch` polls the scribes and spares. It passes
+ * what it sees to the core's `Replacement`, which decides whether a membership change is needed, and then requests that
+ * change. Whether or not the worker leads, `ScribeWatch` also remembers the zone of each scribe, because a dead scribe
+ * can no longer be asked for its zone.
  */
 
 import { periodicJob } from '../../../base/alarms/periodic-job.ts';

@@ -1,7 +1,7 @@
 /**
- * Backpressure on the leader. A service can tell the leader to take no new commands for now, and so can a lack of disk
- * space. This file then holds proposals back in arrival order. A held proposal is not in the log, so if it times out,
- * it was certainly not executed.
+ * Backpressure on the leader. New commands must wait while a service asks for that, or while disk space is short.
+ * `Admission` holds such proposals back, and later passes them on in arrival order. A held proposal is not in the log,
+ * so if it times out, it was certainly not executed.
  */
 import type { Clock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -65,7 +65,8 @@ export class Admission {
   /** Passes the proposal on, holds it back, or refuses it with OVERLOADED. */
   propose(proposal: Proposal): void {
     const isAdmitted = this.#held.size === 0 && this.#admits(proposal);
-    // A service's `admit` hook may have aborted the call, and the bytes of an ended call are gone.
+    // `#admits` runs the services' `admit` hooks, and one of them may have aborted the call that made this proposal.
+    // The proposal's bytes are then gone, so it can be neither passed on nor held.
     if (proposal.isWithdrawn === true) this.#refuse(proposal, 'its caller gave up');
     else if (isAdmitted) this.#parts.propose(proposal);
     else if (this.#cannotFit(proposal)) this.#refuse(proposal);

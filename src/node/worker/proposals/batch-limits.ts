@@ -9,15 +9,17 @@ export interface BatchLimits {
    * Size in bytes up to which a leader puts waiting commands into one batch of the log: 4 KiB to 1 MiB. Commands that
    * were proposed together stay in one batch, even beyond this size.
    * @defaultValue grows with the load, from 128 KiB to 1 MiB: a third of the size of all unanswered commands, or half
-   * on a machine with fewer than three processors
+   * of that size on a computer with fewer than three processors
    */
   readonly maxBatchBytes?: number | undefined;
   /**
    * Maximum number of batches that a leader has sent and that are not yet committed: 1 to 64.
    *
-   * Once 8 batches are in flight, the leader sends a further batch only if it has reached `maxBatchBytes` (128 KiB if
-   * that option is not set). This keeps a slow disk busy, without sending needlessly small batches to a fast disk.
-   * If the load is so heavy that the batch size has grown to 1 MiB, a smaller batch waits until no batch is in flight.
+   * Once 8 batches are in flight, a further batch is sent only when it has grown to `maxBatchBytes` (128 KiB if that
+   * option is not set). This keeps a slow disk busy, without sending needlessly small batches to a fast disk.
+   *
+   * If `maxBatchBytes` is not set, a heavy load can raise the size limit of batches to 1 MiB. A batch that is not full
+   * then waits until no batch is in flight.
    * @defaultValue 32 batches
    */
   readonly maxBatchesInFlight?: number | undefined;

@@ -1,8 +1,11 @@
 /**
  * Pools the buffers of a leader's batches, to save an allocation for each batch. A buffer may be reused only when all
- * three of its readers are done: the state machine has applied the batch, the core has dropped it from its window of
- * recent log entries, and every link has passed it to the operating system. If any of these is uncertain, the buffer is
- * left to the garbage collector instead.
+ * three of its readers are done:
+ * - The state machine has applied the batch.
+ * - The core has dropped the batch from its window, which is the recent part of the log that it keeps in memory.
+ * - Every link has passed the batch to the operating system.
+ *
+ * If any of these is uncertain, the buffer is left to the garbage collector instead.
  */
 import { BufferPool } from '../../../base/buffer-pool.ts';
 import { assert } from '../../../core/assert.ts';
@@ -13,7 +16,10 @@ import type { Index } from '../../../core/types.ts';
  * follower stalls, and then releases all its buffers together.
  */
 const MAX_IDLE_BYTES = 32 * 1024 * 1024;
-/** The most memory in `#waiting`: twice the core's window, because a buffer may be twice as large as its batch. */
+/**
+ * The most memory that the buffers of applied batches may hold while they wait for the core and the links. It is twice
+ * the core's window, because the pool rounds the size of a buffer up to a power of two.
+ */
 const MAX_WAITING_BYTES = 2 * MAX_IDLE_BYTES;
 /** Smaller buffers are not pooled. */
 const MIN_WAITING_BYTES = 4096;
@@ -21,8 +27,8 @@ const MIN_WAITING_BYTES = 4096;
 /** The buffer of one batch. */
 export interface BatchBuffer {
   /**
-   * Replaces the batch's buffer with a new one, and returns that. The old buffer goes back to the pool, so copy its
-   * content before the next allocation.
+   * Gives the batch a new buffer of at least `bytes` bytes, and returns it. Any previous buffer goes back to the pool,
+   * so copy its content before any batch calls `allocate` again.
    */
   allocate(bytes: number): Buffer;
   /** Records that the batch, whose last index is `last`, is applied. */
@@ -33,8 +39,8 @@ export class BatchMemory {
   readonly #pool = new BufferPool(MAX_IDLE_BYTES);
   readonly #isAllSent: () => boolean;
   /**
-   * Buffers of applied batches that the core or a link may still read, oldest first. `linkEnded` replaces this array
-   * with a new one. A batch that was created under an earlier array notices that, and does not add its buffer.
+   * Buffers of applied batches that the core or a link may still read, oldest first. Each batch remembers which array
+   * was here when it was created. If `linkEnded` has replaced the array since, the batch does not add its buffer.
    */
   #waiting: { readonly last: Index; readonly buffer: Buffer }[] = [];
   #waitingBytes = 0;

@@ -6,7 +6,7 @@ import { MAX_BATCH_RESULTS_BYTES } from '../../../core/limits.ts';
 
 /**
  * A batch grows only while the expected size of its commands' results stays below this. Results that exceed
- * MAX_BATCH_RESULTS_BYTES are replaced by errors, and the expected size is only an estimate, so the margin is wide.
+ * MAX_BATCH_RESULTS_BYTES are replaced by errors. The expected size is only an estimate, so this limit is much lower.
  */
 const RESULTS_BYTES = MAX_BATCH_RESULTS_BYTES / 4;
 
@@ -17,7 +17,8 @@ export interface BatchSizes {
   readonly maxBatchBytes: number;
   /**
    * The number of batches that can be processed at once: at best one on the leader, one on the scribes and one in the
-   * state machine. So that every stage has work, a batch grows only to the unanswered bytes divided by this number.
+   * state machine. So that every stage has work, a batch grows only to its share of all unanswered proposals. With 3
+   * stages and 300 KiB of such proposals, that share is 100 KiB.
    */
   readonly stages: number;
 }

@@ -1,7 +1,9 @@
 /**
  * Assigns each out-of-line value its place in a data blob, on the leader. Values are placed one after another in the
- * open data blob. That blob is closed when it is large or old enough, or when the worker stops leading. It is closed
- * only between two batches of commands, so a command never refers to a data blob that an earlier log entry has closed.
+ * open data blob. That blob is closed when it is large or old enough, or when the worker stops leading.
+ *
+ * The values of a batch of commands are logged before the batch itself. The data blob is never closed in between, so a
+ * command never refers to a data blob that is already closed.
  */
 import { assert } from '../../../core/assert.ts';
 import type { DataBlobRange, Index } from '../../../core/types.ts';

@@ -25,8 +25,8 @@ const receiving = new Map<OutOfLineReceiver, number>();
 
 export class OutOfLineReceiver {
   /**
-   * The pieces of the unfinished value. If the value is dropped, this list stays empty, but `#count` still counts the
-   * pieces that arrive. `finish` detects the drop from that difference.
+   * The pieces of the unfinished value. Once the value is dropped, this list is emptied and stays empty, but `#count`
+   * still counts every piece that arrives. `finish` detects the drop because the list is shorter than `#count`.
    */
   #pieces: Uint8Array[] = [];
   #count = 0;

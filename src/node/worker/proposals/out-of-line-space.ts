@@ -13,7 +13,10 @@ const ASK_MILLIS = 250;
 /** The most disk space that a value needs in addition to its length, due to padding of the value and of blocks. */
 const OVERHEAD_BYTES = 12 * 1024;
 
-/** One scribe's credit. The limits refer to `#admittedBytes`, the running total of the bytes of all admitted values. */
+/**
+ * One scribe's credit. `limit` and `renewAt` are compared with `#admittedBytes`, the running total of the bytes of all
+ * admitted values.
+ */
 interface Credit {
   /** The scribe has room until the running total reaches this value. */
   limit: number;

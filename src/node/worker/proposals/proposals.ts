@@ -33,8 +33,8 @@ import { BatchSize, type BatchSizes } from './batch-size.ts';
 import { type DataBlobLimits, OpenDataBlob } from './open-data-blob.ts';
 
 /**
- * With this many batches in flight, the leader sends no further small batch. The next batch waits until it has grown
- * to `baseBatchBytes`, or until fewer batches are in flight.
+ * Once this many batches are uncommitted, the leader holds back a batch that is smaller than `baseBatchBytes`. That
+ * batch waits until it has grown to this size, or until fewer batches are uncommitted.
  */
 const MAX_SMALL_BATCHES = 8;
 
@@ -99,7 +99,10 @@ export class Outcomes {
 interface Bulk {
   readonly content: Uint8Array;
   readonly buffer: BatchBuffer | undefined;
-  /** Called with the place of this piece in its data blob. Only the first piece of an out-of-line value has it. */
+  /**
+   * Called when the piece gets its place in a data blob, to write that place into the command's entry. Set only on the
+   * first piece of an out-of-line value.
+   */
   placed?(place: DataBlobRange): void;
 }
 
@@ -141,7 +144,7 @@ export class Proposals {
    */
   #forming: Forming[] = [];
   #queuedBytes = 0;
-  /** Size of the newest proposal. */
+  /** Size of the newest proposal. `waiting` counts a batch as full if another proposal of this size would not fit. */
   #lastBytes = 0;
   /** Size of the last batch. The buffer of the next batch starts with this size, so that it seldom has to grow. */
   #typicalBytes = 0;
@@ -170,13 +173,16 @@ export class Proposals {
 
   /**
    * When to close the open data blob, which receives the out-of-line values. Infinity if none is open. Also Infinity
-   * between a batch's first piece and the batch itself, because the blob must stay open until its commands are logged.
+   * while a forming batch has pieces in the log, because the blob must stay open until that batch is logged too.
    */
   get dataBlobClosesAt(): number {
     return this.#forming[0]?.isBegun === true ? Number.POSITIVE_INFINITY : this.#dataBlob.closesAt;
   }
 
-  /** True if a new command could be appended immediately. Synthetic batches do not count towards the batch limit. */
+  /**
+   * True if a new command could be appended immediately: no command is queued, and fewer than `maxBatchesInFlight`
+   * batches of commands are uncommitted. Other batches, such as synthetic ones, do not count.
+   */
   get hasSpaceForCommand(): boolean {
     if (this.#forming[0]?.isSynthetic === false) return false;
     const { maxBatchesInFlight: max } = this.#limits;
@@ -363,7 +369,8 @@ export class Proposals {
     const last = lastIndex(batch);
     let found: InFlight | null = null;
     const decide = (entry: InFlight): boolean => {
-      // An entry after `batch` can still be committed, unless its term is lower: terms never decrease along a log.
+      // Keep a pending batch that lies after `batch`, because it can still be committed. That is not so if its term is
+      // lower than that of `batch`, since terms never decrease along a log.
       if (entry.batch.firstIndex > last && entry.batch.term >= batch.term) return true;
       if (isSame(entry.batch, batch)) found = entry;
       else this.#outcomes.failAll(entry.proposals, superseded(entry.batch.firstIndex));
@@ -437,8 +444,9 @@ export class Proposals {
   }
 
   /**
-   * Fails all uncommitted proposals, because this worker can commit nothing more. Proposals that are already in the log
-   * may still take effect, so they get the error from `unknown`.
+   * Fails all uncommitted proposals, because this worker can commit nothing more.
+   * @param refused - Makes the error for proposals that are not in the log yet.
+   * @param unknown - Makes the error for proposals that were appended, and so may still take effect.
    */
   halt(refused: () => ScriptoriumError, unknown: () => ScriptoriumError): void {
     this.refuseForming(refused);

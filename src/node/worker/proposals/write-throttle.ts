@@ -6,8 +6,8 @@ import type { Clock } from '../../../base/clock.ts';
 import { assert } from '../../../core/assert.ts';
 
 /**
- * After a pause, writes may exceed the limit to make up for at most this much lost time. Timers fire late, so without
- * this allowance the actual rate would stay below the limit.
+ * If the leader has appended less than the limit allows, it may catch up in a burst of at most this many milliseconds'
+ * worth of bytes. Timers fire late, so without this allowance the actual rate would stay below the limit.
  */
 const CATCH_UP_MILLIS = 50;
 

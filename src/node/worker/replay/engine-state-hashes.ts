@@ -1,6 +1,6 @@
 /**
- * Logs and verifies the state hashes of an engine, such as Redis. If a hash differs, `ReplayGuard` reacts as it does
- * for a state machine.
+ * Logs and verifies the state hashes of an engine, such as Redis. "Server" here means the engine's server. A worker has
+ * "diverged" if its server's state does not match a logged hash. `ReplayGuard` then reacts as for a state machine.
  *
  * A state machine hashes its whole state at one index of the log. An engine cannot do that: the leader's server
  * executes commands before they are logged, and its state may be too large to hash in one step. So the server hashes
@@ -37,8 +37,8 @@ export class EngineStateHashes implements DriverObserver {
   /** Whether the state has changed, or a worker has joined, since the last pass began. */
   #isDue = true;
   /**
-   * Whether a learner was lagging when the last pass began. An engine may be unable to verify an old hash, so a lagging
-   * learner may reach the hashes too late. Another pass therefore runs once the learner has caught up.
+   * Whether a learner was lagging when the last pass began. Such a learner reaches the hashes late, and an engine may
+   * be unable to verify a hash that is old. Another pass therefore runs once the learner has caught up.
    */
   #awaitsLearner = false;
   /** The term in which a pass is about to begin or under way; null if none is. */
@@ -49,7 +49,10 @@ export class EngineStateHashes implements DriverObserver {
    */
   #appendedTerm: Term | null = null;
   #cancelPause: () => void = () => {};
-  /** Calls `#passLeadOn` periodically. Null unless the worker had already diverged when this object was created. */
+  /**
+   * Periodically tries to transfer the leadership of a diverged worker (`#passLeadOn`). Null unless the worker diverged
+   * before this object was created. That suffices, because a worker that diverges restarts and creates a new object.
+   */
   readonly #transfers: PeriodicTask | null;
   #failedTransfers = 0;
 
@@ -94,8 +97,8 @@ export class EngineStateHashes implements DriverObserver {
   }
 
   /**
-   * Asks the server to verify `hashes`, and stops the worker if they differ. The server must have applied the log
-   * exactly up to `entry`.
+   * Asks the server to verify `hashes`, and reports any difference to `ReplayGuard`. The server must have applied the
+   * log exactly up to `entry`.
    */
   async compare(entry: Index, hashes: Uint8Array): Promise<void> {
     const difference = (await this.#server.verifyStateHash?.(hashes)) ?? null;
@@ -142,8 +145,9 @@ export class EngineStateHashes implements DriverObserver {
   }
 
   /**
-   * Runs a pass if one is still due. `applied` is this worker's applied index of `PAUSE_MILLIS` ago. A learner that has
-   * not reached that index counts as lagging.
+   * Runs a pass if one is still due.
+   * @param applied The index that this worker had applied when the pass was scheduled, `PAUSE_MILLIS` ago. A learner
+   * that has not reached it yet counts as lagging.
    */
   async #pass(term: Term, applied: Index): Promise<void> {
     const { peers, learners } = this.#worker;

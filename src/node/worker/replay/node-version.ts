@@ -1,8 +1,8 @@
 /**
  * Helpers for a cluster whose workers run different major versions of Node.js. Each version has a different V8, which
  * may compute different numbers from the same code. Replaying the log on another version could then contradict the
- * results that clients have received. So if the leader that answered the commands ran another version, a worker avoids
- * replaying them. It starts from a snapshot that was taken on the leader's version instead.
+ * results that clients have received. So a worker avoids replaying commands that a leader has answered on another
+ * version. It starts from a snapshot that was taken on that leader's version instead.
  */
 import { systemClock } from '../../../base/clock.ts';
 import { Peers } from '../../../net/rpc/peers.ts';
@@ -68,7 +68,7 @@ export async function askOtherVersionForSnapshot(
     if (leader === undefined || nodeMajorOf(leader.status) === NODE_MAJOR) return;
     // Replaying is safe if the last commands were answered on this worker's version, before this leader took over.
     if (leader.status.answeringNodeMajor === NODE_MAJOR) return;
-    // A null `logBytes` means that the leader's automatic snapshots are off.
+    // Do not ask a leader whose automatic snapshots are turned off, which a null `logBytes` indicates.
     if (leader.status.snapshots.logBytes === null) return;
     onAsking?.();
     await askForSnapshot(address, access, signal);

@@ -5,16 +5,19 @@
  * This is the only check for diverging state, for all kinds of state machines and for engines.
  *
  * `StateHashWriter` and `EngineStateHashes` write the state hashes, and this file acts on them. If the hashes differ,
- * it halts the worker before the entry with the leader's hash, raises an alarm, and forbids snapshots of this state.
- * The worker continues when there is a newer snapshot, or when an operator orders that entry to be skipped.
+ * the worker stops applying just before the entry that holds the leader's hash. It raises an alarm, and takes no
+ * snapshots of its state. It continues when there is a snapshot newer than the one from which it started, or when an
+ * operator orders that entry to be skipped. `options.poison` remembers the divergence while the state machine restarts.
  *
- * A state hash has a checksum of the commands' results. If the state machine provides `digest`, it also has a digest of
- * the whole state. Any matching state hash "verifies" the entries up to its mark. Only a matching digest also
- * "confirms" them, because two different states can give the same results.
- *
- * A mark also records the leader's major version of Node.js. That version has "answered" the commands after the mark:
- * clients got their results from it. If this worker runs another version, such commands are "foreign". They may have
- * led to a different state here, so the worker takes no snapshot while they are unconfirmed.
+ * This file uses four terms:
+ * - Entries are "verified" when the state hash at a later mark has matched. Every state hash has a checksum of the
+ *   commands' results. That is weak evidence, because two different states can give the same results.
+ * - Entries are "confirmed" when a digest of the whole state has matched too. A state hash has such a digest only if
+ *   the state machine provides `digest`.
+ * - A version of Node.js has "answered" a command if clients got the result from a leader on that version. Each mark
+ *   records the leader's major version, which holds for the commands after the mark.
+ * - A command is "foreign" if it was answered by a version other than this worker's. It may have led to a different
+ *   state here, so the worker takes no snapshot while any foreign command is unconfirmed.
  */
 
 import { DIVERGED_REPLAY, NOTABLE_MILLIS, REBUILT_ENGINE } from '../../../base/alarms/kinds.ts';
@@ -50,8 +53,8 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
   /** Like `changedAt`, but only for foreign entries. */
   #foreignAt: Index = 0;
   /**
-   * The index from which foreign entries are unconfirmed, or null if none are. A matching digest moves or clears it. A
-   * mark from a leader on this worker's own version of Node.js clears it too.
+   * The index from which foreign entries are unconfirmed, or null if none are. A matching digest confirms the entries
+   * up to its mark. A mark from a leader on this worker's own version of Node.js resets this field to null.
    */
   #unconfirmedFrom: Index | null = null;
   /** Index of the snapshot from which this state was restored; 0 if there was none. */
@@ -60,7 +63,7 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
   verifiedThrough: Index;
   /** This worker's own state hash at the last mark; null before the first mark. */
   marked: StateHash | null = null;
-  /** The state machine's hashes at marks that it has applied, but that `verify` has not processed yet. */
+  /** Hashes that the state machine has computed at marks which `verify` has not reached yet. */
   #made: StateHash[] = [];
   #cancelAsking: (() => void) | null = null;
 
@@ -151,9 +154,12 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
   }
 
   /**
-   * Asks the leader for a snapshot, in the two cases in which a divergence is expected: this worker runs an engine,
-   * which need not be deterministic, or the leader runs another version of Node.js. Any other divergence is a fault
-   * that needs an operator. Never rejects; if the snapshot fails, the leader's status shows the failure.
+   * Asks the leader for a snapshot, but only in the two cases in which a divergence is expected:
+   * - This worker runs an engine, which need not be deterministic.
+   * - The leader runs another version of Node.js.
+   *
+   * Any other divergence is a fault that needs an operator. Never rejects; if the snapshot fails, the leader's status
+   * shows the failure.
    */
   async #askLeaderForSnapshot(leader: string): Promise<void> {
     const { host, options, signal } = this.#worker;

@@ -1,11 +1,11 @@
 /**
- * Logs the leader's state hashes, against which `ReplayGuard` checks every worker's state. The leader first logs a
- * mark, an entry at which every worker hashes its state. When the leader has applied the mark, it logs its own hash in
- * a second entry. This way no write has to wait for a hash. A hash is logged only after the state has changed or a
- * worker has joined, so the log of an idle cluster stops growing.
+ * Logs the leader's state hashes, against which `ReplayGuard` checks every worker's state. This takes two entries, so
+ * that no write has to wait while a hash is computed. The first is a mark, at which every worker hashes its state. When
+ * the leader has applied the mark, it logs its own hash in the second. A hash is logged only after the state has
+ * changed or a worker has joined, so the log of an idle cluster stops growing.
  *
- * This file also handles leadership changes between major versions of Node.js, which may compute different results.
- * The state that clients have seen must survive such a change:
+ * This file also handles a change of leader between workers on different major versions of Node.js. The two may compute
+ * different results from the same log, but the state that clients have seen must survive the change:
  * - Before a leader transfers leadership, it logs a state hash. If it is stopping, and its successor may run another
  *   version, it also takes a snapshot (`retire`).
  * - A new leader that runs another version than its predecessor first looks for a worker or a snapshot that has the
@@ -33,13 +33,13 @@ const FOLLOWERS_MILLIS = 500;
  * not be enough, because that worker may still be catching up.
  */
 const OFFER_MILLIS = 5000;
-/** Longest time for which writes wait for the state hash before a transfer of leadership. */
+/** Before a transfer of leadership, writes are held back while a state hash is logged, but for at most this long. */
 const TRANSFER_MILLIS = 1000;
 /** Longest time that a stopping leader waits for its final snapshot before it tries to transfer leadership. */
 const STOP_MILLIS = 8000;
 /**
- * How much longer a stopping leader waits for its final snapshot if no worker takes over. Together with STOP_MILLIS,
- * this stays below the 30 seconds after which process supervisors commonly kill a process.
+ * If no worker takes over after STOP_MILLIS, the stopping leader waits this much longer for its final snapshot. The sum
+ * of both stays below the 30 seconds after which process supervisors commonly kill a process.
  */
 const LAST_WORKER_MILLIS = 17_000;
 
@@ -51,7 +51,7 @@ const atMost = (millis: number, work: Promise<unknown>): Promise<void> =>
   });
 
 interface StateHashWriterOptions {
-  /** Returns true while nothing may be appended, because a deploy is testing the end of the log. */
+  /** Returns true while nothing may be appended, because a deploy is testing new code on the latest state. */
   isHeld(): boolean;
   /** Takes a snapshot of the applied state. Returns null if automatic snapshots are off. */
   takeSnapshot(): Promise<Snapshot> | null;
@@ -131,8 +131,8 @@ export class StateHashWriter implements DriverObserver {
 
   /**
    * Logs a state hash that covers every command that this worker has answered, and then transfers leadership to `to`.
-   * Resolves with false if `to` runs another version of Node.js. Such a worker would need a snapshot first, and writes
-   * would have to wait too long for it.
+   * If results may depend on the version of Node.js and `to` runs another one, resolves with false instead. Such a
+   * worker would first need a snapshot of this worker's state, and writes would be held back too long while it is made.
    */
   async transferLeadership(to: Incarnation): Promise<boolean> {
     const isAlike = !this.#guard.dependsOnNodeVersion || (await this.#learnersOn(NODE_MAJOR)).includes(to);
@@ -174,13 +174,13 @@ export class StateHashWriter implements DriverObserver {
   }
 
   /**
-   * Decides whether to log a state hash for a newly connected worker. That worker starts from the newest snapshot. If
-   * the snapshot is newer than the last mark and the log is idle, the worker never reaches a hash to check itself
-   * against.
+   * Decides whether to log a state hash so that a newly connected worker can check its state. That worker starts from
+   * the newest snapshot. If the snapshot is newer than the last mark and the log is idle, the worker would otherwise
+   * never apply a mark.
    *
    * A state hash consists of a checksum of the commands' results and, if the state machine provides `digest`, a digest
-   * of the state. Only the digest makes a new hash useful. The worker restores the checksum from the snapshot, so the
-   * checksum would always match.
+   * of the state. Without a digest, no hash is logged for the new worker. That worker has only restored the checksum
+   * from the snapshot, so the checksum would always match.
    */
   async #considerNewcomers(): Promise<void> {
     const { driver, host } = this.#worker;
@@ -251,9 +251,12 @@ export class StateHashWriter implements DriverObserver {
 
   /**
    * Prepares this leader to take over from a leader that ran another version of Node.js. This worker's replay of the
-   * log may have produced a state that differs from the one that clients have seen. So it first offers leadership to a
-   * worker on the other version. If none takes over, it announces the newest snapshot in a replay note. A worker whose
-   * state may differ within the entries of that snapshot then restarts from it (replay-guard.ts).
+   * log may have produced a state that differs from the one that clients have seen. Two measures preserve the latter:
+   *
+   * 1. This worker offers leadership to a worker that runs the previous leader's version.
+   * 2. If none takes over, it logs an entry that announces the newest snapshot. A worker restarts from that snapshot if
+   *    it covers entries for which the worker may have computed a different state (replay-guard.ts).
+   *
    * Resolves with false if this worker no longer leads.
    */
   async #takeOver(): Promise<boolean> {
@@ -297,7 +300,7 @@ export class StateHashWriter implements DriverObserver {
   async #log(note: ReplayNote): Promise<boolean> {
     const { driver } = this.#worker;
     const mayAppend = (): boolean => driver.core.canPropose && !this.#options.isHeld();
-    // Hold new commands back while waiting for room in the log. On a busy leader, they would always take it first.
+    // Hold new commands back until the core accepts the note. On a busy leader, they would otherwise always get ahead.
     this.#holds++;
     while (!mayAppend() && (await this.#until(mayAppend)));
     this.#holds--;

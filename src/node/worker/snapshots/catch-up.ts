@@ -9,9 +9,11 @@ const STALLED_MILLIS = 5000;
 const RETRY_MILLIS = 100;
 
 /**
- * Resolves with null once the worker has applied all acknowledged writes. If the worker stalls before that:
- * - rejects if it has not even applied the entries that it knows to be committed;
- * - otherwise resolves with an error, because no leader has confirmed which writes were acknowledged.
+ * Resolves with null once the worker has applied all acknowledged writes. If the worker stalls before that, the result
+ * depends on how far it has come:
+ * - If it has applied all entries that it knows to be committed, resolves with an error. Its state may be up to date,
+ *   but no leader has confirmed that.
+ * - Otherwise rejects, because its state is certainly behind.
  */
 export async function catchUp(worker: RunningWorker): Promise<Error | null> {
   const { driver, options, signal } = worker;

@@ -21,7 +21,7 @@ import { describe, Shadow } from './shadow.ts';
 /** The state that was rebuilt from the scribes differs from this worker's live state. */
 export class CopyDiffers extends Error {}
 
-/** A copy that matches the live state could not be rebuilt; `cause` says why. */
+/** The rebuild of a copy has failed, or the rebuilt copy differs from the live state; `cause` says which. */
 export class NoCopy extends Error {}
 
 export interface Rebuilt {
@@ -41,7 +41,8 @@ export class Copies {
 
   /**
    * Copies normally run at a low priority and pause between steps, to leave the processor to the live state machine.
-   * @param urgentBytes - Once the log has grown by more than this many bytes, a copy no longer pauses.
+   * @param urgentBytes - A copy no longer pauses once more than this many bytes have been committed since this object
+   * was created.
    * @param isAwaited - Returns true while a deploy or a shutdown is waiting for the copy. A copy does not pause during
    * that time, and a copy that starts then runs at normal priority.
    */
@@ -63,7 +64,8 @@ export class Copies {
 
   /**
    * Calls `use` with a new, empty state machine, and stops that state machine afterwards.
-   * @param standIn - A code upgrade to test. Where the log names the upgrade's old code, the copy runs its new code.
+   * @param standIn - A code upgrade to test. The copy applies entries with the upgrade's new code where the log assigns
+   * them to its old code.
    */
   async withEmpty<T>(use: (copy: Shadow) => Promise<T>, standIn?: StandIn): Promise<T> {
     assert(!this.#hasCopy, 'there is at most one copy of the state besides the live state');

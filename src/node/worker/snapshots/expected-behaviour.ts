@@ -15,7 +15,7 @@ import type { MachineHost } from '../../machine/host.ts';
 import { differenceOf, type StateHash } from '../../machine/state-hash.ts';
 import type { Shadow } from './shadow.ts';
 
-/** Pause before each query is asked a second time, so that an answer that depends on the clock changes. */
+/** The pause before the queries are asked again. It lets the clock move on, to reveal answers that depend on it. */
 const BETWEEN_ANSWERS_MILLIS = 2;
 
 /**

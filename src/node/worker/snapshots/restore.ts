@@ -27,8 +27,8 @@ export async function restoreBlocks(
 }
 
 /**
- * Like `restoreBlocks`, but reads the blocks from the scribes. They pass through the function `through`, which may
- * count or delay them.
+ * Like `restoreBlocks`, but reads the blocks from the scribes.
+ * @param through Wraps the stream of blocks, for example to count or delay them.
  */
 export function restoreFrom(
   { access, scribes, signal }: SnapshotSource,

@@ -36,7 +36,7 @@ const REPAIR_MILLIS = 5000;
 const RETRY_MILLIS = { min: 1000, max: 300_000 };
 /** While a snapshot is taken, the log may grow by this multiple of the threshold before writes are slowed. */
 const FREE_GROWTH = 2;
-/** In that growth, out-of-line values count with only this weight, because they have their own backpressure. */
+/** The weight of out-of-line values in the log's growth. It is small, because they have their own backpressure. */
 const OUT_OF_LINE_WEIGHT = 1 / 16;
 const THROTTLE_MILLIS = 100;
 /** Writes keep at least this fraction of their unthrottled rate, so that clients do not think the leader is dead. */
@@ -59,7 +59,7 @@ export class SnapshotScheduler {
   #bytesAtLastPoll = 0;
   /** The last index of the log at the previous poll. */
   #tailBefore: Index = 0;
-  /** Index of the newest known snapshot. The size of the log after it is taken only from scribes that have it. */
+  /** Index of the newest known snapshot. Only scribes that have this snapshot count when the log is measured. */
   #covered: Index = 0;
   /** The time since which no scribe has had an undamaged copy of the snapshot `#covered`; null if a scribe has one. */
   #lostSince: number | null = null;

@@ -27,9 +27,8 @@ import type { DutyCycle } from './duty-cycle.ts';
 import { restoreBlocks, restoreFrom, type SnapshotSource } from './restore.ts';
 
 /**
- * Maximum size in bytes of the log entries in one `apply` call. A larger batch gets a call of its own. The limit is
- * high so that few calls are needed: the shadow's thread has a low priority, and under load waits long for each turn on
- * a processor.
+ * Maximum size in bytes of the log entries in one `apply` call, unless a single batch is larger. The limit is high so
+ * that few calls are needed: the shadow's thread has a low priority, so under load each call waits long for a CPU.
  */
 const RUN_BYTES = 256 * 1024;
 /**

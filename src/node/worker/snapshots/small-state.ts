@@ -2,6 +2,11 @@
  * A shortcut for snapshots of a small state. The usual way to take a snapshot rebuilds the state from the log, which
  * applies every command a second time. Under a heavy load, that costs as much as the load itself. The shortcut instead
  * pauses the live state machine (the one that serves clients) briefly, and copies its state (decision 0052).
+ *
+ * This file also collects what is needed to verify the copy later:
+ * - The live state's answers to recent queries and to the empty query (EMPTY_QUERY). The copy must answer alike.
+ * - The hash of the live state after FOLLOWING_BYTES of further commands. The copy must reach the same hash when those
+ *   commands are applied to it.
  */
 
 import { pause, systemClock } from '../../../base/clock.ts';
@@ -19,10 +24,7 @@ import { describe } from './shadow.ts';
 export const SMALL_STATE_BYTES = 1024 * 1024;
 /** The live state machine applies no entries while it is copied. The copy is abandoned if it takes longer than this. */
 const MAX_PAUSE_MILLIS = 50;
-/**
- * To verify a copy, the commands that follow it in the log are applied to it, and the result is compared with the live
- * state. `max` is how long to wait for FOLLOWING_BYTES of such commands, and `step` is the polling interval.
- */
+/** `max` is how long to wait for FOLLOWING_BYTES of further commands, and `step` is the polling interval. */
 const FOLLOWING_MILLIS = { max: 2000, step: 20 };
 
 export interface Captured extends Pick<ExpectedBehaviour, 'stateHash' | 'answers'> {
@@ -37,8 +39,8 @@ export interface Captured extends Pick<ExpectedBehaviour, 'stateHash' | 'answers
 
 /**
  * Returns the blocks of the newest verified snapshot if the state has not changed since that snapshot; otherwise null.
- * This happens under purely synthetic load, which adds entries but leaves the state unchanged. The same blocks can then
- * be stored again as the snapshot for the later `index`.
+ * The state stays unchanged under a benchmark's synthetic load, whose entries no state machine sees. The same blocks
+ * can then be stored again as the snapshot for the later `index`.
  */
 async function verifiedBlocks({ worker }: Copies, code: MachineCode, index: Index): Promise<Uint8Array[] | null> {
   const { options, driver, members, signal } = worker;
@@ -73,8 +75,8 @@ export class SmallState {
     const copied = (await this.#survives(copies, code)) ? await this.#copy(copies, code) : null;
     if (copied === null) return null;
     const { index } = copied.stateHash;
-    // Look for reusable blocks only if the last entries changed nothing. Under real load they change the state, so this
-    // check avoids a useless request to the scribes.
+    // The blocks of the last snapshot can be reused only if the state has not changed since. If the entry at `index` or
+    // a later one has changed the state, as is usual under real load, do not even ask the scribes for that snapshot.
     const verified = driver.tally.lastChange < index ? await verifiedBlocks(copies, code, index) : null;
     if (verified !== null) return { ...copied, blocks: verified, later: copied.stateHash };
     const enough = driver.tally.commandBytes + FOLLOWING_BYTES;

@@ -88,12 +88,15 @@ export class Snapshots {
   async take(queries: readonly Uint8Array[] = []): Promise<Snapshot> {
     this.#check();
     const isUnsure = (await catchUp(this.#worker)) !== null;
-    // After a leader on another version of Node.js, snapshots may be refused until the new leader has taken over.
+    // If the previous leader ran another version of Node.js, this worker's state may differ from that leader's, and the
+    // guard refuses snapshots (replay-guard.ts). As the new leader, this worker ends the refusal by logging a mark with
+    // its own version, so wait for that.
     if (this.#guard.isUnconfirmed) await this.#stateHashWriter?.awaitTakeOver();
     const snapshot = await this.#takeNext(queries);
     if (!isUnsure) return snapshot;
-    // No leader could confirm that this worker had all acknowledged writes, so the snapshot may lack some. The cause
-    // may have been full disks on the scribes. The snapshot lets them free space, so a second try may succeed.
+    // `catchUp` found no leader to confirm that this worker had all acknowledged writes, so the snapshot may lack some.
+    // Perhaps the leader could not work because the scribes' disks were full. The snapshot lets them free space, so a
+    // second try may succeed.
     const reason = await catchUp(this.#worker);
     if (reason === null) return await this.#takeNext(queries);
     const message = `a snapshot up to entry ${snapshot.id.index} was stored, but it may not include all acknowledged writes (${reason.message}); take another snapshot once the cluster has a working leader`;
@@ -155,8 +158,9 @@ export class Snapshots {
   }
 
   /**
-   * Rebuilds the state from the scribes' snapshot and log, using the new code in `standIn` in place of the old code.
-   * Calls `use` with this temporary copy. Rejects with `NoCopy` if the copy differs from the live state.
+   * Rebuilds the state from the scribes' snapshot and log, and calls `use` with this temporary copy. Entries that were
+   * logged for the old code `standIn.from` are applied by the new code `standIn.to`. Rejects with `NoCopy` if the
+   * rebuild fails, or if the copy differs from the live state.
    */
   withReplayed<T>(standIn: StandIn, use: (copy: Shadow) => Promise<T>): Promise<T> {
     return this.#forDryRun((copies) => copies.withRebuilt(({ copy }) => use(copy), standIn));
@@ -189,7 +193,8 @@ export class Snapshots {
 
   #check(): void {
     const { host, driver } = this.#worker;
-    // If committed entries are missing, an operator must decide which log is right. A snapshot would preempt that.
+    // If a committed entry is missing, the worker halts until an operator has decided which log is right. A snapshot
+    // would make that decision for them.
     if (driver.core.missingEntry !== null) throw driver.notLeader();
     if (host.canSnapshot) return;
     const message = `${host.machineName} cannot take snapshots, because it does not implement \`snapshot\` and \`restore\`; its state can only be rebuilt from the whole log`;
@@ -293,8 +298,9 @@ function copyUnlessAborted(makeCopy: () => Promise<StateCopy>, signal: AbortSign
 }
 
 /**
- * The time limit for a learner's snapshot is ALLOWED_MILLIS, plus the time to read the last snapshot and the log at
- * BYTES_PER_SECOND. After that, the leader also starts a snapshot itself, and uses whichever finishes first.
+ * A leader delegates its snapshots to a learner if it can (see `Delegation`). The learner's time limit is
+ * ALLOWED_MILLIS, plus the time to read the last snapshot and the log at BYTES_PER_SECOND. After that, the leader also
+ * starts a snapshot itself, and uses whichever finishes first.
  */
 const ALLOWED_MILLIS = 10_000;
 const BYTES_PER_SECOND = 4 * 1024 * 1024;

@@ -25,10 +25,7 @@ import { askOtherVersionForSnapshot, runsUserCode } from '../replay/node-version
 import type { StateHost } from '../running-worker.ts';
 import { restoreFrom } from './restore.ts';
 
-/**
- * The interval at which all scribes are probed again while no state is loaded. The worker may prefer a snapshot that
- * covers a certain index (`StateRecoveryOptions.needs`). From the first repeated probe on, it no longer requires that.
- */
+/** The interval at which all scribes are probed again while no state is loaded. */
 const AGAIN_MILLIS = 1000;
 /** Errors that are caused by this worker or its state machine. Reading from another scribe would not help. */
 const OWN_ERRORS: readonly ErrorCode[] = ['STATE_MACHINE_FAILED', 'SNAPSHOT_REFUSED', 'CODE_MISSING', 'CLOSED'];
@@ -42,7 +39,10 @@ export interface InitialState {
 export interface StateRecoveryOptions {
   readonly access: Access;
   readonly host: StateHost;
-  /** The index that the snapshot should cover, usually because the scribes have dropped the log up to it; 0 for any. */
+  /**
+   * The index that the snapshot should cover, usually because the scribes have dropped the log up to it; 0 for any.
+   * This is only a preference: it is given up when the probes are repeated after AGAIN_MILLIS.
+   */
   readonly needs: Index;
   /** The snapshots that earlier incarnations could not restore. `StateRecovery` updates this set. */
   readonly unusable: Set<ObjectId>;

@@ -41,8 +41,8 @@ export class SnapshotStorage {
         throw new ScriptoriumError('SNAPSHOT_REFUSED', 'an operator has just skipped an entry; take a new snapshot');
       const { scribes, quorum } = storage.#members;
       // The snapshot may refer to out-of-line values that exist only in the log. So before the scribes may drop that
-      // log, they must be told to keep those values. `driver.tally` knows only the values that were committed since
-      // this worker started. That is enough: earlier values were kept for the snapshot from which the worker started.
+      // log, they must be told to keep the values up to `lastOutOfLineEntry`. It is null if no value was committed
+      // after the snapshot from which this worker started. Earlier values were already kept for that snapshot.
       const { lastOutOfLineEntry } = driver.tally;
       if (lastOutOfLineEntry !== null)
         await withPeers(options.access, scribes, signal, (links) =>

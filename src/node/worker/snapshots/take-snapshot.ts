@@ -132,9 +132,11 @@ export class SnapshotAttempt {
   }
 
   /**
-   * Returns the function for `ExpectedBehaviour.later`. The verification applies the commands that follow the snapshot
-   * to the restored state, and needs a later hash of the live state to compare with. That hash is taken once: at the
-   * function's first call, or when another FOLLOWING_BYTES of commands have been committed, whichever comes first.
+   * Returns the function for `ExpectedBehaviour.later`, which gives a state hash of the live state from after the
+   * snapshot. The verification lets the restored state catch up to the index of that hash, and then compares the two.
+   *
+   * The hash is taken only once: at the function's first call, or when FOLLOWING_BYTES of commands have been committed
+   * since this method was called, whichever comes first.
    */
   #later(): () => Promise<StateHash> {
     const { driver } = this.#copies.worker;

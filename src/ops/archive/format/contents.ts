@@ -37,15 +37,16 @@ export interface Segment {
   /** Consecutive batches. There is at least one. */
   readonly batches: readonly Batch[];
   /**
-   * The ids of all data blobs that these entries commit, and possibly of others. An id is listed even if an earlier
-   * segment lists it too, because a reader may skip that segment: segments from different leaders can overlap.
+   * The ids of all data blobs that these entries make part of the state, and possibly of other data blobs. An id is
+   * listed even if an earlier segment lists it too. Segments from different leaders can overlap, so a reader may skip
+   * that earlier segment.
    */
   readonly dataBlobs: readonly number[];
 }
 
 /**
  * The data blobs that a restore from a snapshot needs. `live` has the id of every data blob that the snapshot's state
- * refers to. Any other data blob with an id up to `through` is dead: no later entry needs it either.
+ * refers to. A data blob that is not in `live` and has an id up to `through` is dead: no later entry needs it either.
  */
 export type SnapshotDataBlobs = Pick<DataBlobCatalog, 'through' | 'live'>;
 

@@ -3,11 +3,11 @@
  * block is protected by a checksum. If the archive has a key, each block is *sealed* instead: it is encrypted, and
  * protected by an authentication tag.
  *
- * The checksum or tag of a block also covers the object's name and the block's number, so a block in the wrong place
- * fails its check. A range of blocks can be read and checked without the head. The last block is always shorter than a
- * full one, and may be empty. So an object that was cut off between two blocks is detected too. See also
- * docs/internals/archive-format.md.
- * full one, and may be empty, so a truncated object is detected too. See also docs/internals/archive-format.md.
+ * The checksum or tag of a block also depends on the object's name and the block's number, so a block in the wrong
+ * place fails its check. A range of blocks can be read and checked without the head.
+ *
+ * The last block is always shorter than a full one, and may be empty. An object that ends with a full block has
+ * therefore been truncated. See also docs/internals/archive-format.md.
  *
  *    head:          8 bytes "SARCHIVE"; u32 version = 1; 16 bytes id of the key, or zeros; u32 checksum of the head
  *    plain block:   the content; u32 checksum
@@ -102,7 +102,7 @@ export class Envelope {
 
   /**
    * Checks the head of a stored object. Throws CORRUPT, UNSUPPORTED_FORMAT or WRONG_KEY. The head has its own checksum,
-   * so damage is never mistaken for another format or another key.
+   * so damage is never reported as an unsupported format or a wrong key.
    */
   checkHead(stored: Uint8Array): void {
     const head = Buffer.from(stored.subarray(0, HEAD_BYTES));
@@ -147,14 +147,14 @@ export class Envelope {
   /**
    * Returns the content of one block, or null if its check fails.
    * @param block The block's number.
-   * @param first The stored bytes from the first block of this read on. Only that block's nonce is used.
+   * @param first The stored bytes of the whole read. They begin with the nonce that all blocks of the read must have.
    */
   #open(bytes: Uint8Array, block: number, first: Uint8Array): Uint8Array | null {
     if (this.#secret === null) {
       const content = bytes.subarray(0, -SUM_BYTES);
       return u32At(bytes, content.length) === this.#sumOf(content, block) ? content : null;
     }
-    // All blocks of one write have the same nonce, and a second write of the object has another. Refuse a mix of both.
+    // Each upload of an object uses one nonce for all its blocks. Refuse a mix of blocks from different uploads.
     if (Buffer.compare(bytes.subarray(0, NONCE_BYTES), first.subarray(0, NONCE_BYTES)) !== 0) return null;
     const decipher = createDecipheriv(CIPHER, this.#secret, vectorOf(bytes, block), { authTagLength: TAG_BYTES });
     const content = decipher.setAuthTag(bytes.subarray(-TAG_BYTES)).update(bytes.subarray(NONCE_BYTES, -TAG_BYTES));

@@ -37,8 +37,8 @@ export interface SnapshotName {
 const digits = (number: number): string => String(number).padStart(16, '0');
 
 /**
- * Returns a segment's key. The key begins with the segment's last index. A listing that skips all numbers below n
- * therefore starts with the segment that holds entry n.
+ * Returns a segment's key. The key begins with the segment's last index. So a listing that skips the keys whose first
+ * number is below n starts with the segment that holds entry n.
  */
 export const segmentKey = ({ firstIndex, lastIndex, firstMillis, lastMillis }: SegmentName): string =>
   FOLDERS.segments + [lastIndex, firstIndex, lastMillis, firstMillis].map(digits).join('-');
@@ -58,6 +58,11 @@ export const keyOf = (name: SegmentName | SnapshotName): string =>
 /** Returns the index of the last entry that a segment holds or a snapshot covers. */
 export const lastIn = (name: SegmentName | SnapshotName): number => ('index' in name ? name.index : name.lastIndex);
 
+/**
+ * Returns the form in which a number is written in the keys of pointers (see `startKey`). A store lists keys only in
+ * ascending order, so reversing the numbers puts the newest snapshot first. A single request then finds the newest
+ * snapshot up to a given index or time.
+ */
 const reversed = (number: number): number => Number.MAX_SAFE_INTEGER - Math.max(0, Math.floor(number));
 
 /**
@@ -67,11 +72,7 @@ const reversed = (number: number): number => Number.MAX_SAFE_INTEGER - Math.max(
  */
 export const startKey = (index: number): string => FOLDERS.byIndex + digits(reversed(index));
 
-/**
- * Returns the keys of a snapshot's two pointers, by index and by time. A store lists keys only in ascending order, so
- * each number n is written as MAX_SAFE_INTEGER - n, which puts the newest snapshot first. A single request then finds
- * the newest snapshot up to a given index or time.
- */
+/** Returns the keys of a snapshot's two pointers, by index and by time. */
 export const pointerKeys = ({ index, millis }: Pick<SnapshotName, 'index' | 'millis'>): string[] => [
   startKey(index),
   `${FOLDERS.byTime}${digits(reversed(millis))}-${digits(reversed(index))}`,

@@ -21,7 +21,10 @@ import { type List, type StoredObject, UNFINISHED } from '../store/store.ts';
 
 export const DAY_MILLIS = 24 * 60 * 60 * 1000;
 
-/** A temporary file of this age was abandoned by its writer. A day far exceeds any clock skew or request time. */
+/**
+ * A store that is a folder writes each object to a temporary file first. Such a file counts as abandoned by its writer
+ * once it has this age. A day far exceeds any clock skew or request time.
+ */
 const ABANDONED_MILLIS = DAY_MILLIS;
 
 export interface Base {
@@ -47,8 +50,8 @@ export async function* replacedBy(
 ): AsyncGenerator<string[], void> {
   const { index, millis } = name;
   /**
-   * Groups the keys to delete into steps. `classify` returns a key's `Verdict` (see the end of this file), or null if
-   * it cannot parse the key.
+   * Groups the keys to delete into steps. `classify` says what to do with a key, or returns null if it cannot parse it.
+   * The verdict `first` deletes the key in an earlier step than all later keys, and `end` stops the listing.
    */
   async function* steps(objects: AsyncIterable<StoredObject>, classify: (key: string) => Verdict | null) {
     const keys: string[] = [];

@@ -8,7 +8,7 @@ import type { SegmentName, SnapshotName } from '../format/names.ts';
 /** Names of usable objects, in any order. Segments may overlap, because an old and a new leader may both write. */
 export interface Restorable {
   readonly segments: readonly SegmentName[];
-  /** The snapshots for which all objects with their content are present. */
+  /** The complete snapshots: those for which the archive has all the objects that hold the snapshot's content. */
   readonly snapshots: readonly SnapshotName[];
 }
 
@@ -43,8 +43,9 @@ export interface Hole {
 export const endOf = ({ lastIndex, lastMillis }: SegmentName): Point => ({ index: lastIndex, millis: lastMillis });
 
 /**
- * Returns a function that works like `coverAfter`, but sorts the segments only once for many calls. The function never
- * goes back in the sorted list, so each call must pass a higher index than any that the previous call has covered.
+ * Returns a function that yields the fewest segments that hold the entries after `index`, up to the first missing
+ * entry. The segments are sorted once for all calls, and each call continues in the sorted list where the previous call
+ * has stopped. So `index` must be higher than the last entry that the previous call has covered.
  */
 function coverer(segments: readonly SegmentName[]): (index: number) => Generator<SegmentName, void> {
   const sorted = segments.toSorted((one, other) => one.firstIndex - other.firstIndex);
@@ -92,6 +93,7 @@ export function holesOf(listing: Restorable): Hole[] {
   const spans = spansOf(listing);
   const pieces = [
     ...listing.segments,
+    // An empty range at the end of each span. A span may consist of only a snapshot, and a hole before it counts too.
     ...spans.map(({ last }) => ({ firstIndex: last.index + 1, lastIndex: last.index })),
   ];
   const holes: Hole[] = [];

@@ -43,8 +43,9 @@ export class ArchiveRepair {
 
   /**
    * Rewrites a data blob. A scribe that missed the end of a data blob does not know that its copy is incomplete, so the
-   * length must be checked. `bytes` is the minimum size that the state needs, and a shorter copy is refused. Without
-   * `bytes`, the reader consults enough scribes to be sure that it has the end.
+   * length must be checked.
+   * @param bytes The minimum size that the state needs. A shorter copy is refused. If omitted, the data blob must still
+   * be on so many scribes that one of their copies is certain to be complete.
    */
   async dataBlob(id: number, bytes?: number): Promise<void> {
     const parts = await (await this.#scribes.dataBlobReader())(id, bytes === undefined);
@@ -71,9 +72,10 @@ export class ArchiveRepair {
   }
 
   /**
-   * Rewrites a starting point for restores that has disappeared from the archive. That is the snapshot at `index` or,
-   * if `index` is 0, the beginning of the log. The log is rewritten from entry 1 up to the archive's first remaining
-   * segment, but not beyond the entry `end`.
+   * Rewrites a starting point for restores, after it has disappeared from the archive.
+   * @param index The index of the lost snapshot, or 0 if the beginning of the log is lost. The log is then rewritten
+   * from entry 1 up to the archive's first remaining segment.
+   * @param end Only used if `index` is 0: the log is not rewritten beyond this entry.
    */
   async start(index: Index, end: Index): Promise<void> {
     if (index === 0) {
@@ -101,9 +103,10 @@ export class ArchiveRepair {
       const first = after.index + 1;
       const last = batches.at(-1)!;
       after = { index: lastIndex(last), term: last.term };
-      // A segment lists the data blobs that its entries commit. The original list is lost, so list every data blob that
-      // these entries could have committed. Of those opened before `first`, only the newest MAX_LATER_DATA_BLOBS
-      // qualify, because a data blob is abandoned if that many later ones are opened before it is committed.
+      // A segment lists the data blobs that its entries commit, that is, make part of the state. The original list is
+      // lost, so list every data blob that these entries could have committed. A data blob can no longer be committed
+      // once MAX_LATER_DATA_BLOBS later ones have been opened. So of the data blobs that were opened before `first`,
+      // only the newest MAX_LATER_DATA_BLOBS qualify.
       const { live } = await this.#dataBlobsAt(first - 1, after.index);
       const dataBlobs = [
         ...live.filter((id) => id < first).slice(-MAX_LATER_DATA_BLOBS),

@@ -33,12 +33,18 @@ const MAX_FAULTS = 10_000;
  * that this process has no permission to read the object, or that the object is on a bad disk.
  */
 const MAX_READS = 5;
-/** To check whether a hole has been filled, at least this many segment names are listed, even beyond the hole. */
+/**
+ * The least number of segment names that `#isCovered` lists, even if they lie beyond the range that it checks. Names
+ * are listed by last index, so a long segment that covers the range can come after segments that begin beyond it.
+ */
 const MAX_NAMES = 1000;
 
 /** The policy for throttling and retrying the requests of a scrub. */
 export interface Effort {
-  /** Called with the number of bytes that were just read. The scrub awaits the promise, so a delay throttles it. */
+  /**
+   * Called with the number of bytes that were just read, or with 0 for a request that reads no object, such as a
+   * listing. The scrub awaits the promise, so a delay throttles it.
+   */
   spend(bytes: number): Promise<void>;
   /** Runs a request to the store, and may repeat it until it succeeds. */
   retry<T>(work: () => Promise<T>): Promise<T>;
@@ -115,9 +121,11 @@ export class Scrubber {
   }
 
   /**
-   * Examines the snapshots and segments from the snapshot `first` on (null means from the beginning), and the data
-   * blobs and bundles that they need. Stops at the first snapshot at or after the index `until`. Yields the time of
-   * each segment's last entry, as a measure of progress.
+   * Examines the snapshots and segments, and the data blobs and bundles that they need. Yields the time of each
+   * segment's last entry, as a measure of progress.
+   *
+   * @param first The snapshot at which to start, or null to start at the beginning of the archive.
+   * @param until A log index. The pass stops at the first snapshot at or after this index.
    */
   async *pass(
     first: SnapshotName | null,

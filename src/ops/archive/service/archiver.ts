@@ -39,7 +39,10 @@ const RETRY_MILLIS = 250;
  * cluster's configuration. The first leader needs some time to add it there.
  */
 const CONFIGURING_MILLIS = 10_000;
-/** How long a planned stop waits for the last upload. A new leader may first have to wait for the writer lock. */
+/**
+ * How long a planned stop waits for the last upload. This allows for a worker that has only just become the leader, and
+ * must wait for the writer lock before it can upload.
+ */
 const FLUSH_MILLIS = 4000;
 /**
  * A suspect is a data blob that this worker has found damaged or missing in the archive. The status lists at most
@@ -61,7 +64,10 @@ class Archiver implements BuiltInService {
   readonly #own: OwnArchive;
   readonly #accessCheck: ArchiveAccessCheck;
   readonly #startedAt = systemClock.now();
-  /** Used for cold reads and access checks. An uploader opens its own `Archive`, and closes it to cancel requests. */
+  /**
+   * The shared `Archive` for reads of cold data blobs and for access checks. An uploader opens a separate one, so that
+   * it can cancel its requests by closing that one.
+   */
   #opened: { readonly setting: ArchiveSetting; readonly archive: Archive } | null = null;
   #uploader: Uploader | null = null;
   #failedReads: readonly { readonly dataBlob: number; readonly at: number }[] = [];
@@ -137,8 +143,8 @@ class Archiver implements BuiltInService {
 
   batchCommitted(batch: Batch): void {
     this.#uploader?.committed(batch);
-    // A leader may change the configuration only after its first no-op and any earlier change are committed. So when
-    // either kind of batch commits, retry adding the archive to the configuration, in case that was refused.
+    // Adding the archive to the configuration is refused until the leader's first no-op and any earlier configuration
+    // are committed. So try again whenever a batch of either kind commits.
     if (batch.kind === 'configuration' || batch.kind === 'noop') systemClock.afterThis(() => this.changed());
   }
 
@@ -154,8 +160,8 @@ class Archiver implements BuiltInService {
         try {
           const archive = this.#open(setting);
           const bytes = await archive.readDataBlob(id, offset, length);
-          // A cold data blob is known to be this cluster's. A newer one can be trusted only if our leader holds the
-          // writer lock. Otherwise a copy of the cluster may have archived other content under the same id.
+          // A clone of this cluster may have archived other content under the same id. That is ruled out if the data
+          // blob is cold, or if our leader holds the writer lock.
           if (id <= coldThrough || (await isLockedBy(archive, this.#worker.leaderIncarnation()))) return bytes;
           throw new ScriptoriumError(
             'STORE_FAILED',

@@ -99,7 +99,7 @@ function nullIfDamaged(error: unknown): null {
 
 /**
  * Returns the gaps that end after the time `sinceMillis`, oldest first. After a gap, the archive always resumes with a
- * snapshot. So it is enough to list the objects between two snapshots: the last one before that time, and the newest.
+ * snapshot. So it is enough to list the objects from the last snapshot before `sinceMillis` to the newest snapshot.
  */
 export async function findGaps(archive: Archive, sinceMillis: number, signal: AbortSignal): Promise<Gap[]> {
   const lister = archive.lister(signal);

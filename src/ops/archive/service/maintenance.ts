@@ -24,7 +24,7 @@ import { type TieringParts, TieringRound, wholeCopies } from './tiering.ts';
 const KIBIBYTE = 1024;
 /**
  * The read rate of each scrubbing job. A request counts as at least `minBytes`, which also limits the request rate. A
- * job that was idle may read in a burst what it has saved up, but it saves for at most `burstMillis`.
+ * job that was idle may use its unspent budget in a burst, but no more than the budget for `burstMillis`.
  */
 const BUDGET = { bytesPerMilli: (512 * KIBIBYTE) / 1000, minBytes: 256 * KIBIBYTE, burstMillis: 30_000 };
 /**
@@ -37,8 +37,8 @@ const POLL_MILLIS = { tiering: 250, other: 5000 };
 /** The minimum time between two snapshots that are requested because of faults. Snapshots are expensive. */
 const ORDER_MILLIS = 30_000;
 /**
- * With at least this many live data blobs missing, `#forgetReturned` checks by a listing whether they are back in the
- * archive. If fewer are missing, each is read.
+ * If at least this many live data blobs are missing from the archive, `#forgetReturned` lists the store to see whether
+ * they are back. If fewer are missing, each is read instead.
  */
 const MANY_DATA_BLOBS = 16;
 const VERIFICATION = { tries: 8, pauseMillis: 1000 };
@@ -60,9 +60,9 @@ export class ArchiveMaintenance {
   /** The live data blobs that the archive should have, by id, each with its size in bytes if known. */
   #archived = new Map<number, number | undefined>();
   /**
-   * The candidates for `#archived`: the live data blobs that were complete when the commit index was `index`. The
-   * uploader stores data blobs before the entries that need them, so the archive should have these as soon as it has
-   * the log up to `index`. `#readCatalog` then adds them to `#archived`.
+   * The data blobs that will be added to `#archived` once the archive has the log up to `index`. They are the live data
+   * blobs that were complete when `index` was the commit index. The uploader stores data blobs before the entries that
+   * need them, so by then the archive should have them all.
    */
   #awaited: { readonly index: Index; readonly ids: ReadonlySet<number> } | null = null;
   /** The ids of the live data blobs of which neither the archive nor any scribe has a good copy. */
@@ -156,10 +156,11 @@ export class ArchiveMaintenance {
   }
 
   /**
-   * Repairs the loss of the archive segment `key` by rewriting only that segment, provided that the segment before it
-   * still exists. Resolves with whether the segment is back. If it is not, the uploader falls back on uploading
-   * everything after the loss again. The fallback is worse: it leaves a gap if the scribes have since deleted data
-   * blobs that those entries need.
+   * Uploads the lost archive segment `key` again, and nothing else. This is tried only if the segment before it still
+   * exists. Resolves with whether the segment is back.
+   *
+   * After a result of false, the uploader falls back on uploading all entries from the lost segment on. That is worse,
+   * because it leaves a gap if the scribes have since deleted data blobs that those entries need.
    */
   async repairAlone(key: string): Promise<boolean> {
     const { archive, signal } = this.#parts;
@@ -285,6 +286,7 @@ export class ArchiveMaintenance {
     if (ids.length < MANY_DATA_BLOBS) return;
     const absent = new Set(await this.#absentOrShort(ids));
     for (const id of ids) if (!absent.has(id)) faults.delete(dataBlobKey(id));
+    // Charge the listing to the read budget, as one request for every 1000 data blobs.
     await spend((BUDGET.minBytes * ids.length) / 1000);
   }
 
@@ -310,8 +312,8 @@ export class ArchiveMaintenance {
 
   /**
    * Adds the data blobs that are already in the store to `#archived`, even if their log entries are not archived yet.
-   * This avoids a deadlock on a full disk. Archiving the log may have to wait for a snapshot. The snapshot needs disk
-   * space, and the scribes can free that space only by deleting data blobs that count as archived.
+   * Waiting for those entries could deadlock on a full disk: archiving them may have to wait for a snapshot, and the
+   * snapshot needs disk space. The scribes can free that space only by deleting data blobs that count as archived.
    */
   async #noteUploaded({ live, open, sizes }: LiveDataBlobs): Promise<void> {
     const { archive, signal } = this.#parts;

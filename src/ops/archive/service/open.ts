@@ -82,7 +82,7 @@ export async function readArchiveOptions({
   return { wanted, key, isReadOnly };
 }
 
-/** Compares this worker's encryption key with the archive's. `ArchiveStatus.key` explains the results. */
+/** Compares this worker's encryption key with the archive's. For the possible results, see `ArchiveStatus.key`. */
 export function keyState({ keyId }: ArchiveSetting, { key }: OwnArchive): ArchiveStatus['key'] {
   if (keyId === undefined) return key === null ? 'none' : 'unused';
   return keyId === key?.id ? 'fits' : 'missing';

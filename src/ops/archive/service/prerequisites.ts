@@ -5,9 +5,11 @@
  * The hard part is to know which data blobs are needed, because only the state machine understands the commands. A data
  * blob goes through up to three stages:
  * - Open: the data blob is still growing, or waits for the command that "commits" it. Here, to commit a data blob means
- *   to make it part of the state.
+ *   to make it part of the state. A data blob that is no longer open is "closed".
  * - Live: the data blob is committed, and the state needs it.
  * - Dead: the data blob will never be needed again.
+ *
+ * The id of a data blob is the index of the log entry that opened it.
  *
  * The leader can ask the state machine for a catalog, which lists the open and the live data blobs. But a catalog
  * describes only the present, and the uploader works on earlier entries. So `DataBlobTable` derives from successive
@@ -101,8 +103,9 @@ export class Prerequisites {
    * Fetches a catalog, and updates the table with the data blobs that were committed up to `index`. Calls run one at a
    * time.
    *
-   * @param upgradedAt The catalog must come from the code that is in force at `index`. So the worker first waits until
-   *   it has applied this entry. There must be no code upgrade between this entry and `index`.
+   * @param upgradedAt An entry at which the state machine already runs the same code as at `index`, with no code
+   *   upgrade in between. The worker first waits until it has applied this entry, because the catalog must come from
+   *   that code.
    */
   #learn(upgradedAt: Index, index: Index): Promise<void> {
     const { worker, scribes, since } = this.#parts;
@@ -112,8 +115,9 @@ export class Prerequisites {
       const table = this.#table;
       const known = table.through;
       if (!table.hasUnnoted(catalog)) return table.learn(catalog, []);
-      // A catalog does not list data blobs that have already died, so ask the scribes for theirs. `deleted` is the
-      // catalog by which a scribe has deleted data blobs. It must not cover any that the archive may still need.
+      // A data blob that has already died is missing from the catalog, but an earlier entry may still need it. So ask
+      // the scribes which data blobs they hold. A scribe's list counts only if the scribe cannot have deleted one that
+      // the archive needs. The callback checks that with `deleted`, the catalog by which the scribe deletes data blobs.
       const found = await scribes.dataBlobIds((deleted) => deleted.index <= since() || !table.hasUnnoted(deleted));
       this.#table.learn(catalog, [...found, ...catalog.live, ...(known === 0 ? this.#dataBlobs : [])]);
     };
@@ -144,6 +148,7 @@ export class Prerequisites {
   /** Uploads a bundle. If the scribes have lost it, only warns: a worker can be started with that code instead. */
   async #putBundle(code: MachineCode): Promise<void> {
     const { worker, archive, scribes, signal } = this.#parts;
+    // Code with a version number is a built-in state machine, which has no bundle.
     if (versionOf(code) !== null || this.#bundles.has(code.hash)) return;
     if (!isFault(await orFault(checkedBundle(archive, code.hash, signal)))) return void this.#bundles.add(code.hash);
     const bundle = await scribes.bundle(code.hash, signal);
@@ -182,7 +187,8 @@ export class DataBlobTable {
   #open: readonly number[] = [];
 
   /**
-   * Each committed data blob up to this id is in the table, is open, or was already dead when the table was created.
+   * The highest id that the catalogs so far have covered. Each committed data blob up to this id is in the table,
+   * unless it was open in the latest catalog, or was already dead when the table was created.
    */
   get through(): number {
     return this.#through;
@@ -193,14 +199,15 @@ export class DataBlobTable {
     return this.#open.some((id) => id <= index);
   }
 
-  /** Returns whether a data blob that is not in this table yet may have been closed by the time of the catalog. */
+  /** Returns whether, according to the catalog, a data blob that this table lacks may have been closed. */
   hasUnnoted({ through, open }: DataBlobCatalog): boolean {
     return through > this.#through || this.#open.some((id) => id <= through && !open.includes(id));
   }
 
   /**
-   * Updates the table from a catalog. `found` has the ids of the existing data blobs, from a listing that was made
-   * after the catalog was read. `found` may be empty if `hasUnnoted(catalog)` is false.
+   * Updates the table from a catalog.
+   * @param found The ids of the data blobs that exist, from a listing that was made after the catalog was read. May be
+   *   empty if `hasUnnoted(catalog)` is false.
    */
   learn(catalog: DataBlobCatalog, found: Iterable<number>): void {
     const isNew = (id: number): boolean => (id > this.#through || this.#open.includes(id)) && id <= catalog.through;
@@ -208,8 +215,8 @@ export class DataBlobTable {
       .filter((id) => isNew(id) && !catalog.open.includes(id))
       .sort((one, other) => one - other);
     for (const [position, id] of added.entries()) {
-      // A data blob is committed before MAX_LATER_DATA_BLOBS later ones are opened, or never. That can give a tighter
-      // bound than the catalog's index.
+      // The data blob was committed by the catalog's index, or never. There may be a tighter bound: a data blob can no
+      // longer be committed once MAX_LATER_DATA_BLOBS later ones were opened. An id is the index of the opening entry.
       const committedBy = Math.min(catalog.index, added[position + MAX_LATER_DATA_BLOBS] ?? NEVER);
       this.#dataBlobs.push({ id, committedBy, deadFrom: NEVER });
     }

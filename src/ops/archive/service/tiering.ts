@@ -1,16 +1,19 @@
 /**
  * The leader's part of tiering: moves data blobs between the scribes' disks and the archive.
  *
- * Each scribe reports how many bytes it wants to free, or how many it has room to take back. Scribes have neither the
- * store's credentials nor the encryption key, so the leader does the work. To evict a data blob, the leader verifies
- * the archive's copy, and then allows the scribe to delete its own copy. An earlier verification never counts: the
- * leader verifies again before every deletion. The leader also brings back data blobs that no scribe has.
+ * Each scribe reports how many bytes of data blobs it wants to delete, or how many it has room to take back. Scribes
+ * have neither the archive store's credentials nor the encryption key, so the leader does the work. To evict a data
+ * blob, the leader verifies the archive's copy, and then allows the scribe to delete its own copy. An earlier
+ * verification never counts: the leader verifies again before every deletion. The leader also copies data blobs that no
+ * scribe has from the archive back to the scribes.
  *
  * Terms used in this file:
  *
  * - A data blob is live while the state needs it.
  * - It is cold if its id is at most the cold mark (`coldThrough` in the configuration). Scribes need not have it.
  * - It is warm if its id is above the cold mark. Every scribe must keep it.
+ * - A holder is one scribe, with its status and the list of its data blobs.
+ * - A round is one pass of tiering, based on one such list from each scribe.
  *
  * Apart from the cold mark, which is in the log, nothing here has to survive a change of leader.
  */
@@ -39,8 +42,8 @@ const STEP = { dataBlobs: 64, bytes: 256 * 1024 * 1024 };
 /** A verification holds two copies of a data blob in memory, so few run concurrently. */
 const VERIFICATIONS_AT_ONCE = 2;
 /**
- * To check that the store is the right one, up to this many data blobs that were evicted earlier are looked up in it.
- * If none of them is found, it is the wrong store.
+ * Before an eviction, the leader checks that the store is still the one that received the earlier evictions. It looks
+ * up at most this many of the evicted data blobs, and takes the store for the wrong one if it finds none of them.
  */
 const SAMPLED_DATA_BLOBS = 16;
 
@@ -64,8 +67,8 @@ export interface TieringParts {
 /**
  * Counts the scribes that have an intact and complete copy of the data blob `id`.
  *
- * @param bytes - The size that the state needs. A shorter copy does not count. The size must come from the caller,
- * because a scribe that missed the end of a data blob does not know that its copy is incomplete.
+ * @param bytes - How many bytes of the data blob the state needs. A shorter copy does not count. The caller must supply
+ * this size, because a scribe that missed the end of a data blob does not know that its copy is incomplete.
  */
 export const wholeCopies = (holders: readonly DataBlobHolder[], id: number, bytes = 1): number =>
   holders.map(({ dataBlobs }) => dataBlobs.get(id)).filter((copy) => copy?.isWhole === true && copy.size >= bytes)
@@ -129,13 +132,15 @@ export class TieringRound {
   }
 
   /**
-   * Frees space on the `crowded` scribes, which are those that want to free some. Verifies the archive's copies of
-   * their oldest data blobs, raises the cold mark, and then allows the scribes to delete those data blobs.
+   * Frees space on the `crowded` scribes, which are those that want to delete data blobs. Verifies the archive's copies
+   * of their oldest data blobs, raises the cold mark, and then allows the scribes to delete those data blobs.
    */
   async #evict(crowded: readonly DataBlobHolder[]): Promise<void> {
     const { worker, scribes } = this.#parts;
     if (!worker.configuration().archive?.tiering || this.#catalog.sizes === undefined) return;
     const isWarm = (id: number): boolean => id > this.#coldThrough;
+    // The cold mark must stay below `end`. That is the first data blob which is not archived, or is warm and `open`:
+    // the state does not need it yet, but later commands may refer to it.
     const end = Math.min(
       ...this.#catalog.open.filter(isWarm),
       this.#live.find((id) => !this.#archived.has(id)) ?? Infinity,
@@ -144,7 +149,8 @@ export class TieringRound {
     const evictedIds = new Set([...evictions.values()].flat());
     if (evictedIds.size === 0 || !(await this.#isStoreTrusted())) return;
     const last = Math.max(...evictedIds);
-    // Raising the mark makes every data blob below it cold. So verify them all, even those that no crowded scribe has.
+    // Raising the cold mark to `last` makes all warm data blobs up to that id cold. So verify them all, even those that
+    // no crowded scribe has.
     const due = this.#live
       .filter((id) => evictedIds.has(id) || (isWarm(id) && id < last))
       .slice(0, crowded.length * STEP.dataBlobs);
@@ -234,8 +240,9 @@ export class TieringRound {
   }
 
   /**
-   * Copies data blobs from the archive to the scribes, but only those of which no scribe has an intact copy. Scribes
-   * fetch all others from each other. The newest data blobs come first, because they are read most often.
+   * Copies data blobs from the archive to the scribes, but only those of which no scribe has an intact copy. If one
+   * scribe has such a copy, the others fetch it from there. The newest data blobs come first, because they are read
+   * most often.
    */
   async #bringBack(): Promise<void> {
     const spare = new Map(this.#holders.map((holder) => [holder, holder.status.dataBlobs.spareBytes ?? 0]));
@@ -259,8 +266,9 @@ export class TieringRound {
   }
 
   /**
-   * Lowers the cold mark past the data blobs that are back on the scribes. With tiering on, they must be back on all
-   * scribes, because every scribe must keep a warm data blob. With tiering off, a quorum is enough.
+   * Makes the newest cold data blobs warm again if they are back on the scribes, by lowering the cold mark below them.
+   * With tiering on, they must be back on all scribes, because every scribe must keep a warm data blob. With tiering
+   * off, a quorum is enough.
    */
   async #lowerColdMark(): Promise<void> {
     const configuration = this.#parts.worker.configuration();

@@ -36,7 +36,7 @@ import { WRITER_LOCK_MILLIS, WriterLock } from './writer-lock.ts';
 const POLL_MILLIS = 1000;
 /** To resume after a gap, the uploader may request a snapshot. That is costly, so it does so at most this often. */
 const ORDER_MILLIS = 30_000;
-/** Retention runs hourly. Its first run comes sooner, because a leader may not last for an hour. */
+/** Retention deletes old objects hourly. The first time comes sooner, because a leader may not last for an hour. */
 const PRUNE_MILLIS = { first: 60_000, next: 3_600_000 };
 /**
  * A restore must read every segment after its snapshot, so a new snapshot is requested after about this many segments
@@ -45,7 +45,8 @@ const PRUNE_MILLIS = { first: 60_000, next: 3_600_000 };
 export const SNAPSHOT_SEGMENTS = 4000;
 /**
  * A large snapshot is costlier to take, and so is requested less often. A snapshot is archived in parts of 8 MiB, and
- * the uploader waits for at least this many segments per part. For example, after 80 MiB it waits for 10,000 segments.
+ * the uploader waits for at least this many segments per part of the previous snapshot. For example, after a snapshot
+ * of 80 MiB it waits for 10,000 segments.
  */
 const SEGMENTS_FOR_PART = 1000;
 const MAX_GAPS = 16;
@@ -75,8 +76,8 @@ export class Uploader {
   #archive: Archive | null = null;
   #writerLock: WriterLock | null = null;
   /**
-   * Scrubs and repairs archived objects, and moves cold data blobs. It does not belong to a run, because it must copy
-   * cold data blobs back to the scribes even while no run can start.
+   * Scrubs and repairs archived objects, and moves cold data blobs between the scribes and the archive. It lives longer
+   * than a run, because it must copy cold data blobs back to the scribes even while no run can start.
    */
   #maintenance: ArchiveMaintenance | null = null;
   /** The last entry that can be restored. Null until the end of the archive has been found. */
@@ -92,7 +93,7 @@ export class Uploader {
   #orderAt = 0;
   /** Timestamp of the last archived entry. */
   #lastMillis = 0;
-  /** Timestamp of the newest snapshot, or of an early archived entry if there is no snapshot. */
+  /** When the wait for the next snapshot began (see `#snapshotIfDue`): normally the timestamp of the newest one. */
   #snapshotMillis: number | null = null;
   #pruneAt = systemClock.now() + PRUNE_MILLIS.first;
   #onAdvance: () => void = () => {};
@@ -227,8 +228,8 @@ export class Uploader {
     this.#snapshotParts = end.snapshot?.parts ?? 0;
     this.#snapshotMillis = end.startMillis;
     this.#index = end.id.index;
-    // If the scribes have dropped data that the archive still lacks, resume at a snapshot. The archive may no longer
-    // lack that data, because another leader may have uploaded it since.
+    // The scribes have dropped data after `#lostAfter`. If the archive still ends at or before that index, resume at a
+    // snapshot. It may end later by now, because another leader may have uploaded that data.
     if (end.id.index <= this.#lostAfter) return await this.#beginAtSnapshot(archive, end, signal);
     return [this.#newRun(archive, end, 0, signal), end.id];
   }
@@ -268,8 +269,8 @@ export class Uploader {
     const from = last + 1;
     const to = index - 1;
     logger.info({ index }, 'the archive begins at a snapshot');
-    // An archive that has lost all its objects begins again at this snapshot. That is not reported as a gap, because a
-    // gap lies between two archived entries. So the loss needs an alarm of its own.
+    // An archive that has lost all its objects begins again at this snapshot. That loss needs an alarm of its own. It
+    // is not reported as a gap, because a gap lies between two archived entries.
     if (last === 0 && this.#hasLostObjects)
       this.#worker.alarms.raise(LOST_HISTORY, `the archive was lost, and begins again at entry ${index}`, {
         forMillis: NOTABLE_MILLIS,

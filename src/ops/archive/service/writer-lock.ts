@@ -4,7 +4,8 @@
  * lock is built from plain reads, plain writes and waiting:
  *
  * 1. A leader writes only if the newest objects in the archive match its own log. To check that, it runs a "scan": it
- *    lists the new segments and snapshots, and compares the last entry of each with its log.
+ *    lists the new segments and snapshots, and compares the last entry of each with its log. An object that does not
+ *    match is called "foreign".
  * 2. A leader writes only while the object called the writer lock contains its incarnation. It rereads the lock every
  *    second.
  * 3. A leader that overwrites another leader's lock waits before it writes anything else. If the previous holder is
@@ -34,7 +35,7 @@ import { sleep } from './attempts.ts';
 /**
  * Times in milliseconds:
  * - `read`: how often the holder rereads the lock.
- * - `trust`: how long after such a read the holder may still write.
+ * - `trust`: for how long after such a read the holder may write without reading the lock again.
  * - `wait`: how long a leader that takes over the lock waits before it writes. This is longer than `trust`, so the
  *   previous holder notices the takeover first.
  */
@@ -81,18 +82,18 @@ export class WriterLock {
   #confirming: Promise<void> | null = null;
   #scanAt = 0;
   /**
-   * The log indexes at which the next two scans begin. Consecutive scans overlap, because a rival may write objects at
-   * indexes that this leader has already passed.
+   * The log indexes at which the next scan and the scan after it begin. So each range is scanned twice, because a rival
+   * may write objects at indexes that this leader has already passed.
    */
   #scanFrom: [Index, Index] = [0, 0];
   /** The objects in the scanned range that this leader has written or compared. Maps each key to its last log index. */
   readonly #known = new Map<string, Index>();
-  /** An object that does not match this cluster's log. However old it becomes, it blocks writing until deleted. */
+  /** A foreign object that a scan has found. It blocks writing until it is deleted, even after scans have passed it. */
   #foreign: Name | null = null;
 
   /**
-   * @param archive - A connection for the lock's own requests. Its writes must not be guarded by `beforeWrite`, unlike
-   * the leader's other writes to the archive.
+   * @param archive - A connection for the lock's own requests. The leader's other connection calls `beforeWrite` before
+   * each write. This one must not, because it has to write the lock before the lock is held.
    * @param signal - Aborting it closes `archive`.
    */
   constructor(worker: BuiltInContext, scribes: StoredHistory, archive: Archive, signal: AbortSignal) {
@@ -112,8 +113,8 @@ export class WriterLock {
     if (this.#wasRefused) await sleep(REFUSED_MILLIS, this.#signal);
     this.#scanFrom = [end, end];
     await this.#scan();
-    // Try twice. If the store carries out the previous leader's last write of the lock late, the first attempt fails as
-    // if a running rival had taken the lock back.
+    // Try twice, because the first attempt can fail without a running rival. The store may carry out the previous
+    // leader's last write of the lock late, which looks as if that leader had taken the lock back.
     this.#isHeld ||= (await this.#tryTake()) || (await this.#tryTakeAgain());
     if (!this.#isHeld) throw this.#refusal('another cluster with the same id is writing to the archive');
     await this.confirm();
@@ -179,6 +180,7 @@ export class WriterLock {
           { holder },
           'another worker has taken the writer lock of the archive; that worker may belong to a copy of this cluster',
         );
+        // Append the random entry of rule 3.
         this.#scribes.extend();
       }
     }
@@ -260,9 +262,11 @@ export class WriterLock {
 }
 
 /**
- * Returns whether the leader with this incarnation holds the writer lock. If it does not, a copy of the cluster may be
- * writing to the archive, and may use the same ids for different data blobs. The caller may then trust only the cold
- * data blobs in the archive to be its own cluster's. Rejects with STORE_FAILED if the store fails.
+ * Returns whether the leader with this incarnation holds the writer lock. Rejects with STORE_FAILED if the store fails.
+ *
+ * If the leader does not hold the lock, a copy of the cluster may be writing to the archive, and may use the same ids
+ * for different data blobs. The caller must then not assume that a data blob in the archive is its own cluster's,
+ * unless that data blob is cold.
  */
 export const isLockedBy = async (archive: Archive, leader: string | null): Promise<boolean> =>
   (await holderOf(archive)) === leader;

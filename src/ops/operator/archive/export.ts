@@ -134,13 +134,14 @@ async function chooseSnapshot(
 /**
  * Reads a data blob from the scribes or from the cluster's archive, and falls back to the other source if that is safe.
  *
- * A cold data blob is read from the archive first, because scribes may delete their copies. A quorum of scribes stored
- * the whole blob, but any other scribe may lack the last bytes without knowing it. So the scribes are a safe fallback
- * only if the remaining copies must include one from that quorum: copies > scribes - quorum.
+ * A data blob is cold if the archive has a verified copy. It is then read from the archive first, because scribes may
+ * delete their copies. A quorum of scribes stored the whole blob, but a scribe outside that quorum may lack the last
+ * bytes without knowing it. So the scribes are a safe fallback only if so many still have a copy that one of them must
+ * belong to that quorum. With 3 scribes and a quorum of 2, that takes 2 copies.
  *
- * Any other data blob is read from the scribes first. The archive is a safe fallback only if this cluster's leader
- * holds the archive's writer lock. Otherwise a clone of this cluster may be writing to the archive, and may have stored
- * a different data blob under the same id.
+ * A data blob that is not cold is read from the scribes first. The archive is a safe fallback only if this cluster's
+ * leader holds the archive's writer lock. Otherwise a clone of this cluster may be writing to the archive, and may have
+ * stored a different data blob under the same id.
  */
 async function readDataBlob(
   id: number,

@@ -73,8 +73,8 @@ export async function historyOfOneCode(
 }
 
 /**
- * Reads the log along `route`, which is the sequence of archive objects that leads to one moment. Returns the index of
- * the last entry, and the index of the last code upgrade (null if there is none).
+ * Reads the archived log from the snapshot `start` (or from entry 1, if null) to the end of `route`. Returns the index
+ * of the last entry, and the index of the last code upgrade among these entries (null if there is none).
  */
 async function findCodeUpgrade(
   archive: Archive,

@@ -138,9 +138,9 @@ interface Parts {
  * `scriptorium skip` appends a skip entry, which tells workers to ignore an earlier poison entry. If the restored log
  * had the poison entry without its skip entry, the new state machines would crash again.
  *
- * The search ends at the first snapshot at or after `index`. A worker made that snapshot, so all earlier poison entries
- * had been skipped by then. Unreadable archive segments are ignored. If a skip entry is missed that way, the new
- * cluster stops before the poison entry, and the operator must run `scriptorium skip` again.
+ * The search runs from `index` to the next snapshot. A worker could make that snapshot only after it had skipped all
+ * earlier poison entries. Unreadable archive segments are ignored. If a skip entry is missed that way, the new cluster
+ * stops before the poison entry, and the operator must run `scriptorium skip` again.
  */
 async function lateSkips(
   archive: Archive,
@@ -165,11 +165,11 @@ async function lateSkips(
 }
 
 /**
- * Returns points near the end of the old archive, which the new cluster's index jump must pass.
+ * Returns points near the end of the old archive. The new cluster's index jump must lead beyond all of them.
  *
- * The exact end is not needed. Every jump is at least MIN_JUMP long, so a jump from the newest snapshot also passes the
- * entries that closely follow that snapshot. Only the archive segments that lie farther ahead are listed. They exist if
- * the old cluster has made an index jump of its own.
+ * The exact end is not needed. Every jump is at least MIN_JUMP long, so a jump from the newest snapshot also leads
+ * beyond the entries that closely follow that snapshot. This function therefore lists only the archive segments that
+ * end at least MIN_JUMP after the snapshot. They exist if the old cluster has made an index jump of its own.
  */
 async function endsOf(
   archive: Archive,
@@ -185,8 +185,9 @@ async function endsOf(
 }
 
 /**
- * Returns the total size of the data blobs that a snapshot needs, and of later data blobs up to the id `end`. The ids
- * up to `through` are looked up one by one, because a listing of that range could include years of dead data blobs.
+ * Returns the total size of the data blobs that a restore from a snapshot needs: those in `live` with ids up to
+ * `through`, and all data blobs with higher ids up to `end`. The first group is looked up one by one, because a listing
+ * of that range could include years of dead data blobs.
  */
 async function dataBlobBytes(archive: Archive, { live, through }: SnapshotDataBlobs, end: Index, signal?: AbortSignal) {
   let sum = 0;
@@ -324,13 +325,15 @@ class RestoreAttempt {
    * In a cold restore, adds a batch's out-of-line value to the data blob that is being rebuilt for the new archive.
    *
    * The newest out-of-line values may be only in the old archive's log, and not yet in any of its data blobs. Copying
-   * the log does not preserve them, because the new scribes ignore values that belong to cold data blobs.
+   * the log does not preserve them: in a cold restore their data blobs count as cold, and the new scribes ignore values
+   * that belong to cold data blobs.
    */
   async #gatherOutOfLineValue({ kind, place, bytes }: Batch): Promise<void> {
     if (kind !== 'outOfLineValue' || place === undefined || place.length === 0) return;
     if (place.dataBlob !== this.#open?.id) await this.#putOpenDataBlob();
     // The copied log may lack the first values of this data blob, so fill their place with zeros. The zeros are never
-    // read: if the snapshot needs those values, the whole data blob was already copied, and `#open` is discarded.
+    // read: if the snapshot needs those values, the whole data blob was already copied from the old archive, and
+    // `#putOpenDataBlob` discards the rebuilt one.
     this.#open ??= { id: place.dataBlob, parts: [Buffer.alloc(place.offset)] };
     this.#open.parts.push(Buffer.from(bytes.subarray(STUB_BYTES, STUB_BYTES + place.length)));
   }
@@ -448,8 +451,9 @@ const withMembers = (batch: Batch, cluster: ClusterFile): Batch =>
   batch.kind === 'configuration' ? encodeConfigurationBatch(batch, firstMembers(cluster)) : batch;
 
 /**
- * Yields the entries that follow the restored history: the new configuration, the late skip entries, and the index
- * jump. They depend only on the cluster file and the old log, so every host produces the same entries.
+ * Yields the entries that follow the restored history: the new configuration, the skip entries that `lateSkips` has
+ * found, and the index jump. They depend only on the cluster file and the old log, so every host produces the same
+ * entries.
  */
 function* openingEntries(
   cluster: ClusterFile & { restored: RestoredFrom },

@@ -1,6 +1,6 @@
 /**
- * Rebuilds the state at the end of a restore in a temporary state machine, so that the restoring command can query it.
- * This replays the archived history, and therefore runs the code that is stored in the archive.
+ * Rebuilds the state that a restored cluster starts with, in a temporary state machine, so that the command line can
+ * query it after a restore. This replays the archived history, and so runs the code that is stored in the archive.
  */
 
 import { lastIndex, type MachineCode } from '../../../core/types.ts';

@@ -43,7 +43,7 @@ export async function verifyArchive(archive: Archive, { progress }: VerifyOption
   const check = new ArchiveCheck(archive);
   const endMillis = newest.segments.at(-1)?.lastMillis ?? newest.start?.millis ?? 0;
   let startMillis: number | undefined;
-  // Progress is measured by the entries' timestamps. Indexes would mislead, because a restore can skip many of them.
+  // Progress is measured by the entries' timestamps. Indexes would mislead, because they may jump after a restore.
   const reached = (millis: number): void => {
     startMillis ??= millis - 1;
     progress?.('checking the archive', Math.min(1, (millis - startMillis) / Math.max(1, endMillis - startMillis)));
@@ -132,7 +132,8 @@ class ArchiveCheck {
     this.#hasFirstEntry ||= name.firstIndex === 1;
     const { batches, dataBlobs } = await this.#archive.getSegment(name);
     // A segment may have entries from both before and after the oldest snapshot. Retention keeps such a segment, but
-    // deletes the data blobs that were already dead at that snapshot. Their absence is not a fault.
+    // deletes the data blobs that were already dead at that snapshot. Their absence is not a fault, unless the archive
+    // still has entry 1: a restore can then start before that snapshot, and needs them.
     const isDead = this.#oldest === null || this.#hasFirstEntry ? () => false : deadBy(this.#oldest);
     for (const id of dataBlobs) if (!isDead(id)) await this.#dataBlob(id);
     for (const { codeUpgrade } of batches) await this.#bundle(codeUpgrade?.to);

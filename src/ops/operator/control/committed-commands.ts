@@ -153,7 +153,7 @@ export async function* committedCommands(options: CommittedOptions): AsyncGenera
 
 /** The point at which the feed starts reading. */
 interface Beginning {
-  /** Has the table of client sessions as of the entry `reader.last`. Reading starts after that entry. */
+  /** A reader whose table of client sessions is that of the entry `reader.last`. Reading starts after that entry. */
   readonly reader: CommandReader;
   /** The snapshot to pass to `onSnapshot` if wanted commands were dropped; otherwise null. */
   readonly replacement: CommittedSnapshot | null;
@@ -331,11 +331,11 @@ class Feed {
     if (logStart.index === 0) return { reader, replacement: null };
     const scribes = answers.map(({ address }) => address);
     const snapshots = (await listSnapshots(this.#access, scribes, signal)).map(({ snapshot }) => snapshot);
-    // Find the newest snapshot that lies before the wanted commands, and whose following entries some scribe still has.
-    // `earliest` is the index after which the scribes' logs have every entry. It ignores a scribe whose committed
-    // entries end before the log of `furthest` begins, because there would be a gap between those two logs.
+    // `earliest` is the index after which every entry is still in some scribe's log. A scribe is left out if its
+    // committed entries end before the log of `furthest` begins, because there would be a gap between the two logs.
     const current = answers.filter(({ status }) => status.commitIndex >= logStart.index);
     const earliest = Math.min(...current.map(({ status }) => status.logStart.index));
+    // Find the newest snapshot that lies before the wanted commands, but not before `earliest`.
     const before = snapshots.find(
       ({ id, timestampMillis }) => id.index >= earliest && (id.index < from || timestampMillis < Number(since ?? 0)),
     );
@@ -370,9 +370,11 @@ class Feed {
 }
 
 /**
- * Returns an error if `batch` marks a restore that has lost the entry `index`; otherwise null. A restored cluster skips
- * the indexes that the old cluster may have used. If the feed's caller has read a skipped index, it read that entry
- * from the old cluster, and so has commands that are not part of the restored history.
+ * Returns an error if `batch` marks a restore that has lost the entry `index`; otherwise null.
+ *
+ * After its last restored entry, a restored cluster skips the indexes that the old cluster may have used. If `index` is
+ * one of those, the feed's caller has read that entry from the old cluster. The caller then has commands that are not
+ * part of the restored history.
  */
 function whyLost(index: Index, { restored, firstIndex }: Batch): ScriptoriumError | null {
   if (restored === undefined || index <= restored.lastIndex || index >= firstIndex) return null;

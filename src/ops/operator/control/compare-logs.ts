@@ -2,6 +2,9 @@
  * Compares the committed log entries of all scribes, byte by byte. Committed entries are identical on all scribes, so
  * any difference is a fault. Without this comparison, such a fault would go unnoticed until the entry is read from the
  * faulty scribe.
+ *
+ * Scribes drop their oldest entries after a snapshot. So the comparison starts after the newest entry that any scribe
+ * has dropped. The code calls that entry `start`.
  */
 
 import { isScriptoriumError } from '../../../base/errors.ts';
@@ -53,8 +56,8 @@ async function advance(reading: Reading, commitIndex: number): Promise<void> {
   } catch (error) {
     if (!isScriptoriumError(error) || (error.code !== 'UNREACHABLE' && error.code !== 'BEYOND_TAIL')) throw error;
     reading.next = null;
-    // BEYOND_TAIL means that the log does not have the entry after which the comparison starts. `stateAt` has checked
-    // that the log is long enough, so the log must have a different entry at that index.
+    // BEYOND_TAIL means that the log does not have the entry `start`. `stateAt` has checked that the log is long
+    // enough, so the log must have a different entry at that index.
     reading.state = error.code === 'UNREACHABLE' ? 'unreachable' : 'differs';
   }
 }

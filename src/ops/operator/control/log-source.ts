@@ -1,6 +1,6 @@
 /**
- * Opens the history of a cluster, which is its log entries (see history.ts), from a stopped scribe's directory or from
- * the running cluster. If the start of the log was dropped, the history begins with a snapshot.
+ * Opens the history of a cluster (history.ts), either from a stopped scribe's directory or from the running cluster.
+ * The history consists of the log entries. If the start of the log was dropped, the history begins with a snapshot.
  */
 
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';

@@ -158,7 +158,7 @@ type Part = 'voter' | 'joining' | 'leaving';
 
 export interface Member extends ScribeMember {
   readonly part: Part;
-  /** The status of the scribe at this member's address; null if none answered. It may be a different scribe by now. */
+  /** The status of whichever scribe now answers at this member's address, which may be another one. Null if none. */
   readonly status: ScribeStatus | null;
   /** The error message if a server at this address has refused to give its status; otherwise null. */
   readonly refusal: string | null;

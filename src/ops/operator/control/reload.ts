@@ -17,7 +17,7 @@ import { upgradeCode } from './upgrade-code.ts';
  */
 const SETTLE_MILLIS = 50;
 
-/** Where the settings of the module come from. */
+/** Where the machine settings come from. */
 export interface SettingsSource {
   /** The file with the settings, which is watched too; undefined if they do not come from a file. */
   readonly file: string | undefined;
@@ -93,8 +93,8 @@ export class Reloader {
   #isBusy = false;
   #isStopped = false;
   /**
-   * True if the next successful reload must call the listener's `taken`, even if it changes no code. That is so if the
-   * code was upgraded, or a reload has failed, since the last such call.
+   * True if the code was upgraded, or a reload failed, since the listener's `taken` was last called. The next
+   * successful reload must then call `taken`, even if that reload changes no code.
    */
   #owesReport = false;
 

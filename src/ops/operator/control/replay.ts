@@ -17,7 +17,7 @@ export interface Replay {
   readonly restoredIndex: number;
   readonly entries: number;
   readonly commands: number;
-  /** How many commands failed, because the state machine threw or the call's session had been forgotten. */
+  /** How many commands failed, because the state machine threw, or because it no longer knew the client's session. */
   readonly thrown: number;
   readonly firstThrown: { readonly index: number; readonly error: string } | null;
   /** The first command for which the two state machines' results differ. Null if none does, or if only one ran. */

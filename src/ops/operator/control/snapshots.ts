@@ -46,7 +46,7 @@ export async function findSnapshots(contacts: Contacts): Promise<readonly Asked[
  */
 const RENEW_MILLIS = 5000;
 
-/** Maps the id of each data blob, in ascending order, to where it can be read. Null if no answering scribe has it. */
+/** Maps each data blob's id, in ascending order, to where it can be read, or to null if no answering scribe has it. */
 export type NeededDataBlobs = ReadonlyMap<number, FoundDataBlob | null>;
 
 /**
@@ -92,7 +92,8 @@ async function dataBlobsAt(links: readonly Peer[], enough: number, index: number
   const complete = answers.filter(({ catalog }) => catalog.index <= index);
   if (complete.length < enough) return null;
   const { found, lost } = findDataBlobs(answers, newestCatalog(complete));
-  // A data blob that no scribe lists need not be lost. A scribe with a newer catalog may have deleted it on purpose.
+  // `lost` holds the needed data blobs that no scribe lists. If a scribe's catalog is newer than the snapshot, they may
+  // have been deleted on purpose, so do not report them as lost.
   if (lost.length > 0 && complete.length < answers.length) return null;
   const all = [...found.map((dataBlob) => [dataBlob.id, dataBlob] as const), ...lost.map((id) => [id, null] as const)];
   // A data blob's id is the index of the entry that opened it, so blobs with higher ids are newer than the snapshot.

@@ -82,9 +82,8 @@ export async function upgradeCode(contacts: Contacts, code: OfferedCode, replays
 }
 
 /**
- * Like `upgradeCode`, but for a rollback, whose code the usual dry run would refuse. The query `condition` takes the
- * place of that test: the leader runs the query with the code `code` on the latest state, and orders the upgrade unless
- * the query throws.
+ * Like `upgradeCode`, but for a rollback, whose code the usual dry run would refuse. The query `condition` is the test
+ * instead: the leader runs it with `code` on the latest state, and orders the upgrade unless the query throws.
  *
  * Before that, the other workers do a dry run, only to check that they can load the code. A worker that cannot load it
  * would stop at the code upgrade.
@@ -100,8 +99,8 @@ export async function upgradeCodeIf(contacts: Contacts, code: OfferedCode, condi
  * Orders a code upgrade that replays the log, and waits until the new code runs. The order restarts every worker, so
  * the leader's reply is usually lost. The function then polls the leader's status.
  *
- * The leader does a dry run before it gives the order, and a restart takes about as long as that dry run. So the
- * polling is limited to twice the time that the request took, plus RESTART_MILLIS.
+ * Before the leader gives the order, it replays the log once as a dry run. The restarted workers replay the log too,
+ * which takes about as long. So the polling is limited to twice the time that the request took, plus RESTART_MILLIS.
  */
 async function replay(address: string, contacts: Contacts, code: OfferedCode): Promise<void> {
   const start = systemClock.now();

@@ -47,7 +47,7 @@ export interface ClusterFile {
   readonly contacts?: readonly string[];
 }
 
-/** The log that this cluster was recovered from: the old cluster's id, the disk's uuid, and the last copied entry. */
+/** The origin of a cluster that an unsafe recovery made from the log on a disk of an old cluster. */
 export interface RecoveredFrom {
   /** The id of the old cluster. */
   readonly clusterId: string;
@@ -238,7 +238,7 @@ export const firstMembers = ({ scribes, quorums }: ClusterFile): Configuration =
 
 /**
  * Returns the first log entry, which holds the initial configuration. Its timestamp is 0 instead of the current time.
- * Timestamps in the log never decrease, so if this machine's clock were ahead, later entries would inherit its error.
+ * Timestamps in the log never decrease. So if the local clock were ahead, later entries would get its wrong time too.
  */
 const genesis = (file: ClusterFile): Batch =>
   encodeConfigurationBatch({ term: FIRST_TERM, firstIndex: 1, timestampMillis: 0 }, firstMembers(file));

@@ -9,7 +9,8 @@ import { about, type ClusterFacts, scribesIn } from './facts.ts';
 import { alarm } from './kinds.ts';
 
 /**
- * A disk is slow if a small write takes this long, which clients notice. Even a rotating disk needs only about 10 ms.
+ * A disk is slow if a small write takes at least this long. Clients notice such a delay, and even a rotating disk needs
+ * only about 10 ms.
  */
 const SLOW_MICROS = 50_000;
 /** A disk is also slow if it takes both `SLOW_RATIO` times as long as the other disks, and `SLOWER_MICROS` longer. */
@@ -18,8 +19,8 @@ const SLOWER_MICROS = 20_000;
 /** A write that takes this long counts as a hang. Such writes also delay elections. */
 const HANG_MICROS = 1_000_000;
 /**
- * A scribe reports the p99 of its writes for each interval of 2 s. Its disk counts as slow if that p99 was a hang in at
- * least `HANGS` of the last `RECENT_INTERVALS` intervals.
+ * A scribe reports the p99 of its write times for each interval of 2 s. Its disk also counts as slow if that p99
+ * reached `HANG_MICROS` in at least `HANGS` of the last `RECENT_INTERVALS` intervals.
  */
 const HANGS = 5;
 const RECENT_INTERVALS = 30;

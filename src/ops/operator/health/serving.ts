@@ -47,7 +47,7 @@ function checkWorker(worker: WorkerStatus, isServing: boolean): readonly Alarm[]
 
 /**
  * Reports that only one worker is left. The configuration does not list workers, so it cannot show that one is missing.
- * The only evidence is in the status of the remaining worker: a recent event says that it lost its link to another one.
+ * The only evidence is a recent event in the remaining worker's status, which says that it lost its link to a worker.
  */
 function checkStandby({ cluster: { workers, unreachableWorkers } }: ClusterFacts): readonly Alarm[] {
   const [last] = workers;

@@ -30,8 +30,8 @@ function checkTaking({ snapshots }: WorkerStatus, scribes: readonly ScribeStatus
   }
   const sizes = scribes.flatMap((scribe) => (scribe.state === 'ok' ? scribe.logBytesSinceSnapshot : []));
   if (bound === null || sizes.length === 0) return found;
-  // Use the median, because single scribes can be off in either direction. A scribe that is missing the newest snapshot
-  // reports too much log, and a scribe that lags reports too little.
+  // Use the median, because one scribe's figure can be wrong in either direction. A scribe that is missing the newest
+  // snapshot reports too much log, and a scribe that lags reports too little.
   const bytes = median(sizes) ?? 0;
   if (bytes > Math.max(OVERDUE_RATIO * bound, bound + OVERDUE_BYTES)) {
     const message = `the log has grown by ${formatBytes(bytes)} since the last snapshot; a snapshot was due after ${formatBytes(bound)}`;

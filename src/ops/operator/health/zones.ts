@@ -9,7 +9,10 @@ import { zonesAmong } from '../control/layout.ts';
 import { about, type ClusterFacts, idOf, leaderIn, scribesIn, serversIn } from './facts.ts';
 import { alarm } from './kinds.ts';
 
-/** Reports a zone whose loss would stop the cluster. It reports nothing if no server has a zone. */
+/**
+ * Reports a zone whose loss would stop the cluster, because it has too many of the scribes or all of the workers. Also
+ * reports the servers that have no zone. Reports nothing if no server has a zone.
+ */
 function checkLayout(facts: ClusterFacts): readonly Alarm[] {
   const { configuration, workers, unreachableWorkers } = facts.cluster;
   const unlabelled = serversIn(facts).filter((server) => zoneOf(server) === null);

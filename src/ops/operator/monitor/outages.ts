@@ -19,9 +19,11 @@ interface Wait {
 const seconds = (millis: number): string => `${(millis / 1000).toFixed(1)} s`;
 
 /**
- * A leader's history divides time into equal intervals, and records the longest commit of each. This function returns
- * one wait for each run of consecutive intervals with a slow commit, so its times are estimates. It finds outages that
- * hung scribes cause. The history has no event for those outages, because the scribes' links stay open.
+ * Returns the waits that show up as slow commits. This finds the outages that hung scribes cause. The leader's history
+ * has no event for those, because the scribes' links stay open.
+ *
+ * The history divides time into equal intervals, and records the longest commit of each. Consecutive intervals with a
+ * slow commit make one wait, whose start and end are therefore estimates.
  */
 function slowCommitsOf({ history }: WorkerStatus): Wait[] {
   const { maxMicros, intervalMillis, ageMillis } = history.activity;

@@ -1,8 +1,9 @@
 /**
  * Summarizes the statuses of all servers for the dashboard and the command `top`. The overview answers an operator's
- * first questions: which worker leads and since when, which scribe is slow, and when the last failover was. Past events
- * come from the history that each server reports in its status, and that goes back at most to that server's start.
- * overview-text.ts formats it.
+ * first questions: which worker leads and since when, which scribe is slow, and when the last failover was.
+ * overview-text.ts formats the overview.
+ *
+ * Past events come from the history in each server's status. A history goes back at most to the start of its server.
  */
 
 import type { Alarm } from '../../../base/alarms/alarms.ts';
@@ -87,7 +88,7 @@ export interface Overview {
   readonly events: readonly TimelineEvent[];
 }
 
-/** The "recent" values in an overview cover this many of the latest intervals, which last 2 s each. */
+/** Servers report their activity per interval of 2 s. A "recent" value covers this many of the latest intervals. */
 const RECENT = 5;
 
 const recent = (values: readonly number[]): readonly number[] => values.slice(-RECENT).filter((value) => value > 0);

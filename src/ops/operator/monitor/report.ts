@@ -43,7 +43,8 @@ function withoutUserData(worker: WorkerStatus): object {
 }
 
 /**
- * Writes the report to `path`. Rejects if that file exists or cannot be created. `file` is the cluster file, if any.
+ * Writes the report to `path`. Rejects if `path` already exists or cannot be created.
+ * @param file The content of the cluster file, which the report includes; null if there is none.
  */
 export async function writeReport(path: string, verdict: Verdict, file: ClusterFile | null): Promise<void> {
   const { alarms, unknown, cluster, diskTimes } = verdict;

@@ -20,8 +20,8 @@ const SCATTER = 2 ** 31;
  * Returns how many indexes to skip after the last surviving entry, which was written at `writtenMillis`.
  *
  * The same backup may be restored twice, and the second cluster must not reuse the indexes of the first. So the jump
- * grows by a million for each second since `writtenMillis`. The later restore then lands beyond the first cluster's
- * log, as long as that cluster has averaged fewer than a million entries per second.
+ * grows by a million for each second since `writtenMillis`. A restore one minute later then jumps 60 million further.
+ * That is beyond the first cluster's log, as long as that cluster has averaged fewer than a million entries per second.
  *
  * The jump cannot be derived from the time if the clock is behind `writtenMillis` or too far ahead of it, or if the log
  * has no timestamp yet. In those cases, the result is MIN_JUMP or MAX_JUMP plus a random offset.

@@ -80,18 +80,19 @@ export class StoppedScribe {
 
   /**
    * Returns this scribe's data blobs. Out-of-line values reach the log before they are added to a data blob, so this
-   * also adds the values from the log. It adds a value only if the value's entry is known to survive the recovery.
+   * method also adds the values that it finds in the log. It adds only the values of entries that are known to survive
+   * the recovery: committed entries, and entries in the history that leads to one of `kept`.
    * @param through The index of the last entry whose value may be added.
-   * @param kept Entries that the recovery keeps. The history that leads to them survives, as do all committed entries.
+   * @param kept The index and term of some entries that the recovery is known to keep.
    */
   async dataBlobs(through: number, kept: readonly EntryId[]): Promise<BlobFiles> {
     const { files } = this.#objects;
     const entries = new JournalStore(this.#opened.journal, CLUSTER_SUBLOG);
     const own = entries.state();
     const known = [own.commitHint, ...this.snapshots.map(({ snapshot }) => snapshot.id), ...kept];
-    // Returns the last index up to which this log matches the history that leads to the given entry, or 0 if it finds
-    // no match. One leader writes all entries of a term. So this log's entries of the given term, up to the given
-    // index, are part of that history, and so is everything before them.
+    // Returns an index up to which this log equals the history that leads to the entry (`index`, `term`), or 0 if it
+    // finds none. That is the index of this log's last entry of `term` at or before `index`. One leader writes all
+    // entries of a term, so that entry is part of the history, and so is everything before it.
     const lastShared = ({ index, term }: EntryId): number => {
       const next = own.termRuns.find((run) => run.term > term)?.firstIndex ?? own.tail.index + 1;
       const shared = { index: Math.min(index, next - 1), term };

@@ -18,8 +18,8 @@ import { disagreementsIn } from '../archive/overlaps.ts';
 export type Progress = (step: string, share: number) => void;
 
 /**
- * Reads what can still be read of an archive. The errors STORE_FAILED, WRONG_KEY and UNSUPPORTED_FORMAT do not mean
- * that data is lost, so the methods reject with these errors and do not skip the object.
+ * Reads what can still be read of an archive. An object that is damaged or missing is skipped. On any other error, such
+ * as STORE_FAILED, WRONG_KEY or UNSUPPORTED_FORMAT, the methods reject, because it does not mean that data is lost.
  */
 export class SurvivingArchive {
   /** The newest archived snapshot that can be read in full, or null. */
@@ -69,7 +69,7 @@ export class SurvivingArchive {
   /**
    * Returns the ids of the data blobs that the snapshot and the segments read so far refer to. Also includes every
    * archived data blob that is newer than the snapshot, up to the id `through`. Such a data blob may be needed even if
-   * no segment refers to it, because that segment may be missing from the archive.
+   * no segment that was read refers to it: the segment that does refer to it may be missing from the archive.
    */
   async dataBlobIds(through: Index): Promise<number[]> {
     const { live = [], through: known = 0 } = this.snapshot?.dataBlobs ?? {};

@@ -40,12 +40,12 @@ export class SurvivingHistory {
   readonly #logs: readonly SurvivingLog[];
   /** For each term in the history so far, the index of its last entry. */
   readonly #termEnds = new Map<number, Index>();
-  /** The data blobs whose out-of-line values are all in the entries that `read` yields, because the first value is. */
+  /** The data blobs whose first out-of-line value `read` has yielded. Their later values follow it in the log. */
   readonly #loggedDataBlobs = new Set<number>();
 
   /**
    * @param logs The logs of the surviving disks, in order of preference.
-   * @param onDisks The newest snapshot on those disks that `logs[0]` continues from.
+   * @param onDisks The newest snapshot on those disks from which the preferred log, `logs[0]`, can continue.
    */
   constructor(logs: readonly SurvivingLog[], onDisks: SurvivingSnapshot | null, archive: SurvivingArchive | null) {
     const archived = archive?.snapshot ? { directory: archive.url, ...archive.snapshot } : null;
@@ -125,6 +125,8 @@ export class SurvivingHistory {
     const { last } = this;
     if (next.index !== last.index + 1 || next.term < last.term) return false;
     if (last.index === this.committed || last.term === next.term) return true;
+    // The term changes here, and `last` came from a disk. Some disk must show that `next` follows it, or that it is
+    // committed.
     return this.#logs.some((log) => log.has(last) && (log.has(next) || log.commit.index >= last.index));
   }
 

@@ -76,7 +76,7 @@ export interface RecoveryPlan {
   readonly missing: readonly MissingEntry[];
   /** The snapshot that the recovered log starts from. Null if the log starts at entry 1. */
   readonly snapshot: Omit<SurvivingSnapshot, 'blocks'> | null;
-  /** The last log entry to keep. After this entry, the log ends or has an entry that no source can read. */
+  /** The last log entry to keep. The next entry either does not exist, or cannot be read from any source. */
   readonly through: EntryId;
   /** True if the archive has entries that the log of `chosen` does not have. */
   readonly isBeyondChosen: boolean;
@@ -114,8 +114,8 @@ export interface PlanOptions {
 
 export interface RecoverOptions extends Omit<PlanOptions, 'archiveUrl'> {
   /**
-   * The new cluster's own archive, which uses the same encryption key as the old one. If it has tiering and the new
-   * disk is too small for the data blobs, those that were cold in the old cluster are copied to this archive instead.
+   * The new cluster's own archive, which uses the same encryption key as the old one. If it has tiering and the data
+   * blobs are too large for the new disk, the old cluster's cold data blobs go to this archive instead of to the disk.
    */
   readonly own?: ArchiveSetting | undefined;
   /** If true, nothing expires and no timer fires until an operator releases the new cluster. */
@@ -372,7 +372,7 @@ async function copyLog({ logs, history, plan, target }: Copying): Promise<void> 
     codes.push(...batches.flatMap(({ codeUpgrade }) => codeUpgrade?.to ?? []));
   }
   if (compareIds(history.last, plan.through) !== 0) throw changed();
-  // Unreadable bundles are left out. A worker that is started with that code can still supply it.
+  // Unreadable bundles are left out. A worker that is later started with the same code can still supply the bundle.
   const scribes = logs.map(({ scribe }) => scribe);
   for (const scribe of scribes) for (const bundle of await scribe.bundles(scribes)) await target.storeBundle(bundle);
   for (const hash of new Set(codes.filter(hasBundle).map((code) => code.hash))) {

@@ -148,8 +148,9 @@ export class Authority {
   }
 
   /**
-   * Signs the code of a restored cluster, because workers with certificates accept only code that a worker has signed.
-   * This uses a throwaway worker certificate and key, which are not in `issued.crt` and need no renewal or revocation.
+   * Signs the code of a restored cluster. In a cluster with certificates, workers accept only code that a worker has
+   * signed. So this method signs with a throwaway worker certificate, which is not in `issued.crt` and needs no renewal
+   * or revocation.
    */
   async vouchFor(clusterId: string, code: Uint8Array): Promise<string> {
     const { issueCertificate } = await import('../../../net/tls/issue.ts');

@@ -64,9 +64,9 @@ const eventOf = ({ kind, ageMillis, ago, text }: DashboardData['events'][number]
   element('li', kind, element('time', '', `${timeOf(ageMillis)} (${ago} ago)`), element('span', '', text));
 
 /**
- * Returns the events that a chart marks because they can explain a dip or a spike. The most important kinds come first.
- * `newest` is the time of the chart's last value, in seconds since 1970. An event after `newest` is drawn at `newest`
- * until the chart has newer values.
+ * Returns the events to mark in a chart, which are those that can explain a dip or a spike. The most important kinds
+ * come first. `newest` is the time of the chart's last value, in seconds since 1970. An event after `newest` is drawn
+ * at `newest` until the chart has newer values.
  */
 const chartEvents = (newest: number): ChartEvent[] =>
   ['outage', 'leader', 'lost']

@@ -37,7 +37,10 @@ export interface Chart {
   readonly x: {
     readonly label: string;
     readonly values: readonly number[];
-    /** With `time`, values are seconds since the start, shown as `01:42`. With `names`, ticks show the `names`. */
+    /**
+     * With the scale `time`, values are seconds since the start, shown as `01:42`. With the scale `names`, the ticks
+     * are labelled from the list `names` below.
+     */
     readonly scale: 'time' | 'logarithmic' | 'names';
     /** A name for each of `values`. */
     readonly names?: readonly string[];
@@ -91,7 +94,7 @@ export const unbroken = (text: string): string =>
 /** Returns whether a cell is numeric, like `1,024`, `→ 2.5 ms` or `01:42`, and unlike `3 scribes` or an IP address. */
 const isNumber = (cell: string): boolean => /^[^a-z]*\d/i.test(cell) && !/[a-z]{4}|\.\d+\.\d/i.test(cell);
 
-/** A column still counts as numeric if some of its cells are words, such as `same host`, of at most this length. */
+/** The most characters that a text cell, such as `same host`, may have in a column that still counts as numeric. */
 const SHORT_WORDS = 10;
 
 /** Whether a column of a table holds mostly numbers. Such a column is aligned to the right. */

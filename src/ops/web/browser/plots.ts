@@ -85,8 +85,8 @@ const MAX_ROWS = 6;
 
 /**
  * Draws a marker and a label for each event in a plot. The labels are placed in rows above the plot, so that they cover
- * neither each other nor the data. A label that fits into none of the `MAX_ROWS` rows is left out, and so is its marker
- * unless the event has a duration. A note "and N more" counts these labels.
+ * neither each other nor the data. A label that fits into none of the `MAX_ROWS` rows is left out, and is counted in a
+ * note "and N more". Its marker is left out too, unless the event has a duration.
  */
 export function drawEvents(plot: uPlot, events: readonly ChartEvent[]): void {
   for (const old of plot.root.querySelectorAll('.event, .event-label')) old.remove();

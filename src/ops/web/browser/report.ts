@@ -72,8 +72,8 @@ function drawLabels(plot: uPlot, { labels = [], goal }: Chart): void {
     if (isChosen) taken.push(put('ring', '', left, top).getBoundingClientRect());
     const label = put(isChosen ? 'point-label chosen' : 'point-label', text, left, top);
     if (!isChosen) label.style.color = colourOf(series);
-    // The label of a chosen point, which has a ring, is never left out. If it overlaps the label of another chosen
-    // point, move it up until it is clear.
+    // A chosen point is one that the report highlights, such as the best result. It has a ring, and its label is never
+    // left out. If that label overlaps the label of another chosen point, move it up until it is clear.
     for (let lift = 4; isChosen && chosen.some((other) => overlap(label.getBoundingClientRect(), other)); lift += 4)
       label.style.top = `${top - lift}px`;
     const box = label.getBoundingClientRect();

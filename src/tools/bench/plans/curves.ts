@@ -2,8 +2,9 @@
  * The default plan of `scriptorium bench`. It measures the latency of a single write, then the highest rate of small
  * records that meets a p99 goal, and then the bandwidth of writing and reading large records.
  *
- * To find the highest rate, the plan tries one rate after another. Each such try is a trial. The variable `trial` holds
- * a base duration in seconds, which is derived from the total time. Each load lasts a multiple of it, called `length`.
+ * To find the highest rate, the plan runs one load after another, each at a fixed rate. Such a load is called a trial.
+ * The durations of loads are multiples of a base duration, which is derived from the total time. In the code, `trial`
+ * is that base duration in seconds, and `length` is the factor: a load lasts `length * trial` seconds.
  */
 import { pause } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -47,7 +48,10 @@ const SHARES_OF_PEAK = [0.1, 0.2, 0.35, 0.5, 0.65, 0.8, 1, 1.2];
 /** The number of calls in flight is limited to about as many as the system completes in this time. */
 const QUEUE_SECONDS = 3;
 const LOWEST_CALLS_PER_SECOND = 20;
-/** The waits for snapshots to finish may add up to `share` of the run's planned duration (see `betweenSnapshots`). */
+/**
+ * Before each load, the plan waits for a running snapshot to finish (`betweenSnapshots`). All these waits together may
+ * take at most the fraction `share` of the run's planned duration.
+ */
 const SNAPSHOT_WAIT = { share: 0.25, pollMillis: 200 };
 
 /** Returns the wanted number of calls in flight, reduced to the limits on calls and bytes in flight. */
@@ -99,7 +103,8 @@ async function measureLarge(bench: Bench, trial: number): Promise<void> {
   const { scan } = system;
   if (scan === undefined) return;
   note('bench: reading them');
-  // Start a scan on each scribe and leave it open. This keeps snapshots from dropping the records that we will read.
+  // Start a scan on each scribe and leave it open. A scribe keeps the entries that an open scan still needs, so a
+  // snapshot will not make it drop the records that are about to be written and read.
   const holds = Array.from({ length: system.scribes ?? 1 }, (_, reader) => scan(reader));
   try {
     await Promise.allSettled(holds.map((it) => it.next()));

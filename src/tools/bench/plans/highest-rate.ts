@@ -2,11 +2,11 @@
  * Searches for the highest fixed rate of writes at which the p99 latency meets a goal. A trial runs one rate, and
  * either passes or misses the goal.
  *
- * A binary search would not work, because a single false miss would mislead it. A snapshot or a noisy neighbour can
- * make trials miss at any rate, for several seconds in a row. A pass is reliable, however: no trial passes above the
- * system's capacity. So the search has two phases. Short trials find a starting point, and each miss is tried a second
- * time. Then longer trials, called confirmations, raise the rate after a pass and lower it after a miss. The result is
- * the highest rate at which a confirmation passed.
+ * A binary search would not work, because a single miss below the system's capacity would mislead it. A snapshot or a
+ * noisy neighbour can make trials miss at any rate, for several seconds in a row. A pass is reliable, however: no trial
+ * passes above the capacity. So the search has two phases. Short trials find a starting point, and each miss is tried a
+ * second time. Then longer trials, called confirmations, raise the rate after a pass and lower it after a miss. The
+ * result is the highest rate at which a confirmation passed.
  */
 
 import type { Hardware } from '../../load/hardware.ts';
@@ -38,8 +38,9 @@ const levelOf = (rate: number): number => Math.round(LEVELS_PER_DECADE * Math.lo
 /** The first step between confirmations, in levels. */
 const STRIDE = 4;
 /**
- * The search runs at least `min` confirmations. It ends when the highest pass is followed by a miss at most STRIDE
- * levels above it. From `max` confirmations on, any miss at or above the highest pass is enough.
+ * The search runs at least `min` confirmations. It ends when the confirmation that passed at the highest rate is
+ * followed by a miss at that level or at most STRIDE levels above it. Once `max` confirmations have run, any miss at
+ * or above that level ends the search, even an earlier one.
  */
 const CONFIRMATIONS = { min: 6, max: 12 };
 /** The duration of a confirmation, as a multiple of the base duration. */
@@ -64,8 +65,8 @@ const keeps = (step: BenchReport, micros: number, percentile: 'p50' | 'p99' = 'p
  * Returns the range of rates in which a repeated search would probably end.
  *
  * A single pause can decide a p99, so a narrow pass or miss is not repeatable. The lower bound is therefore the highest
- * clear pass, and is always below `floor`. A pass is clear if its p99 is at most halfway from the best p99 of all
- * trials to the goal.
+ * rate with a clear pass, but at most the level below `floor`. A pass is clear if its p99 is at most halfway from the
+ * best p99 of all trials to the goal. For example, if the best p99 is 2 ms and the goal is 10 ms, the limit is 6 ms.
  *
  * The upper bound lies just above the highest rate at which the median latency met the goal. Beyond that rate the
  * system is overloaded.
@@ -81,8 +82,8 @@ function rangeOfTrials(trials: readonly Trial[], floor: number, p99Micros: numbe
 }
 
 /**
- * Returns the bottleneck that most of `limits` name, not counting those that are `unknown`. That bottleneck must also
- * make up a third of all `limits`. Otherwise the result is an `unknown` limit.
+ * Returns the bottleneck that more than half of the known `limits` name, provided that at least a third of all `limits`
+ * name it. Otherwise returns a limit of the kind `unknown`.
  */
 export function commonLimit(limits: readonly Limit[]): Limit {
   const alike = ({ kind }: Limit): number => limits.filter((other) => other.kind === kind).length;
@@ -107,8 +108,8 @@ export async function highestRate(search: Search): Promise<Omit<Answer, 'name'>>
   const highestOf = (some: Trial[]) =>
     some.filter((it) => it.isKept).sort((left, right) => right.level - left.level)[0];
   const holds = async (level: number) => (await isKeptAt(level, 0.5)) || (await isKeptAt(level, 0.5));
-  // Phase 1: double the rate until a level misses twice. Ignore misses below a third of the closed-loop throughput.
-  // If no trial has passed by then, halve the first rate until one does.
+  // Phase 1: double the rate until a level misses twice, but at least up to a third of the closed-loop throughput. If
+  // no trial has passed by then, go back to the first rate, and halve it until a trial passes.
   const first = Math.max(lowest, levelOf(closedRate / 16));
   for (let at = first; (await holds(at)) || rateAt(at) < closedRate / 3; ) at += DOUBLE;
   for (let at = first - DOUBLE; at >= lowest && highestOf(trials) === undefined; at -= DOUBLE) await holds(at);

@@ -19,8 +19,8 @@ const DROP = 0.7;
 const SHORTEST = { seconds: 3, share: 0.05 };
 
 /**
- * Returns the second from which the throughput stays clearly lower than before, or null if there is no such drop. That
- * second is found by a least-squares fit of a step function with two levels.
+ * Finds a lasting drop in throughput. Returns the time of the drop, in seconds since the start, or null if there is
+ * none. The time is found by a least-squares fit of a step function with two levels.
  * @param values - The throughput in each second of the run.
  */
 export function dropIn(values: readonly number[]): number | null {
@@ -56,8 +56,8 @@ export const sustain =
       const parts = [...new Set(during.map(({ part }) => part))].filter((part) => !isKeptUp(part));
       const limits = hardware === null ? [] : parts.map((it) => limitOf(it, hardware));
       const limit = limits.length > 0 ? commonLimit(limits) : null;
-      // An answer refers to one part of the load, by that part's start `time`, and the report shows that part's
-      // threads. Choose the part from which the bottleneck (`limit`) was derived, so that the numbers match.
+      // The report shows the use of threads for one part of the load, which an answer names by its start `time`.
+      // Choose the part from which the bottleneck (`limit`) was derived, so that both agree.
       const { time } = parts.find((_, at) => limits[at] === limit) ?? during[during.length >> 1]?.part ?? run.steps[0]!;
       const answer = (what: string, unit: Answer['unit'], value: number, all: readonly number[]) => {
         const name = `${what} ${when}: ${settingOf(step)}`;

@@ -15,7 +15,10 @@ import { type ForeignServer, startServer, whenStarted } from './foreign-server.t
 import { UNOBSERVED } from './kv.ts';
 
 const MEMBERS = ['a', 'b', 'c'];
-/** Raises etcd's limits for the largest calls of `bench`, and for long loads, since etcd keeps all old values. */
+/**
+ * Raises etcd's limits. The first two allow the largest calls of `bench`. The third allows long loads, during which the
+ * database grows because etcd keeps all old values.
+ */
 const LIMITS = ['--max-txn-ops=10000', `--max-request-bytes=${8 * 2 ** 20}`, `--quota-backend-bytes=${8 * 2 ** 30}`];
 
 /** Encodes a length-delimited field of Protocol Buffers, which holds bytes or a nested message. */

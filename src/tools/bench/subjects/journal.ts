@@ -21,8 +21,8 @@ export interface JournalOptions {
 }
 
 /**
- * `reopen` closes the log and opens it with other settings. It must not be called while a load is running. The log
- * keeps its files, so that all settings are measured on the same files.
+ * A subject with one more method, `reopen`, which closes the log and opens it with other settings. `reopen` must not be
+ * called while a load is running. The log keeps its files, so that all settings are measured on the same files.
  */
 type JournalSubject = Subject & { reopen(limits: Settings): Promise<void> };
 

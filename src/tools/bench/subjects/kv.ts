@@ -68,8 +68,9 @@ export async function keyValueSubject(options: KeyValueOptions): Promise<Subject
   let newest = new Float64Array(KEYS).fill(-1);
   let hasWritten = false;
   /**
-   * The maximum number of writes in flight, summed over the callers. Writes go to the keys in turn. So if this exceeds
-   * the number of keys, two writes to one key may race. Its final value is then unknown, so nothing is read back.
+   * The maximum number of writes in flight, summed over the callers. Writes go to the keys in turn. So with more writes
+   * in flight than there are keys, two writes to one key may race. `readBack` then checks nothing, because it cannot
+   * know which value that key should have.
    */
   let inFlight = 0;
   return {

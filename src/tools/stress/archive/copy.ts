@@ -25,8 +25,8 @@ export async function runCopy(cluster: Cluster): Promise<void> {
   try {
     await copyDisks(cluster, copy);
     // Start the copy only after the original has archived an entry that the copy lacks. Until then, the copy looks like
-    // the same cluster after a move, and would be right to take over the archive. This can take a while: the original
-    // may have lost its leader while its scribes were paused, and copying may have stalled the archive's disk.
+    // the same cluster after a move, and would be right to take over the archive. The wait can be long, because
+    // `copyDisks` may have cost the original its leader by pausing scribes, and may have stalled the archive's disk.
     await archivedThrough(cluster, (await leaderStatus(cluster)).tailIndex + 1);
     await copy.startAll();
     await until('the copy to keep out of the archive', async () =>
@@ -43,8 +43,9 @@ export async function runCopy(cluster: Cluster): Promise<void> {
 }
 
 /**
- * Chooses ports and directories for the copy, which has a majority of the scribes and one worker. Its servers advertise
- * the original addresses but listen on other ports. other-network.ts redirects their connections to these ports.
+ * Chooses ports and directories for the copy, which has one worker and a majority of the original's scribes. Its
+ * servers advertise the original addresses, but listen on new ports (`behind`). other-network.ts redirects their
+ * outgoing connections from the original ports to the new ones.
  */
 async function layOut(cluster: Cluster, directory: string): Promise<LocalCluster> {
   const ports = await freePorts(2 * cluster.scribes.length + 4);
@@ -64,7 +65,7 @@ async function layOut(cluster: Cluster, directory: string): Promise<LocalCluster
   );
 }
 
-/** Copies the servers' directories. The scribes are paused during the copy, to imitate a snapshot of their volumes. */
+/** Copies the servers' directories. The copied scribes are paused meanwhile, to imitate a snapshot of their volumes. */
 async function copyDisks(cluster: Cluster, copy: LocalCluster): Promise<void> {
   const { id: worker } = copy.workers[0]!;
   await cp(cluster.clusterFile, clusterFileIn(copy.directory));

@@ -22,9 +22,9 @@ export async function checkRestore(
   const before = await leaderStatus(cluster);
   await archivedThrough(cluster, before.commitIndex);
   const { damaged, repaired } = store.counts;
-  // `store` has damaged objects on purpose. The leader's scrubbing is slow, so repair the remaining damage now. An
-  // object stays damaged if the scribes have dropped its data. But they drop only what precedes the newest snapshot,
-  // and the restore does not need that.
+  // `store` has damaged some of the archive's objects on purpose. The leader repairs them only slowly, so repair the
+  // rest now. An object cannot be repaired if the scribes have dropped its data. But they drop only what precedes the
+  // newest snapshot, and the restore does not need that.
   const verified = await scriptorium('archive', 'verify', '--repair', '--cluster', cluster.clusterFile);
   const initFlags = [...(options.initFlags ?? []), '--from', store.url];
   const restored = await Cluster.create({

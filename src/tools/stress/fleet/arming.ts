@@ -54,8 +54,8 @@ ${undo}
 rm -f "$undo"`;
 
 /**
- * The watchdog's script. On SIGTERM or SIGHUP it undoes the fault immediately, because some hosts send these signals to
- * all processes of a user who has logged out.
+ * The watchdog's script. Some hosts send SIGTERM or SIGHUP to all processes of a user who has logged out, which would
+ * end the watchdog and leave the fault in place. So on these signals it undoes the fault immediately.
  */
 const WATCHDOG = `left=${DEADLINE_SECONDS}
 trap left=0 TERM HUP

@@ -101,9 +101,9 @@ function killed(scene: Scene, servers: readonly Server[]): FaultInjection[] {
   });
 }
 
-// Network faults. Each rule matches the address and port of a server together with the address of another host, so ssh
-// and clients on other machines are not affected. The rules live in their own nftables table and their own qdisc (a
-// packet queue of Linux), which the undo deletes.
+// Network faults. They affect only the packets between a server's port and another host of the fleet, so ssh and
+// clients on other machines are not affected. The filter rules live in their own nftables table or their own qdisc (a
+// packet queue of Linux), which the undo script deletes.
 
 /** Returns the name of the fleet's nftables table. It differs per fleet, so fleets on one host do not interfere. */
 const tableOf = ({ root }: Host): string => `inet scriptorium_stress_${root.slice(root.lastIndexOf('-') + 1)}`;
@@ -119,8 +119,9 @@ interface Flow {
 }
 
 /**
- * Returns the flows between the host `caller` and `server`, in both directions. The caller's IP addresses are taken
- * from those of `all` servers that run on it. Host names are resolved as on the host that the inventory describes.
+ * Returns the flows between the host `caller` and `server`, in both directions.
+ * @param resolved - The IP addresses of host names, as seen from the host on which the fault is applied.
+ * @param all - All servers of the fleet. The addresses of those that run on `caller` are taken as its IP addresses.
  */
 function flowsOf({ resolved }: Inventory, caller: Host, server: Server, all: readonly Server[]) {
   const addressesOf = ({ address }: Server): readonly string[] => resolved.get(splitAddress(address).host) ?? [];
@@ -165,8 +166,8 @@ const DELAYED = 'delayed';
 /**
  * Returns a fault that slows these flows down as they leave the host. Other traffic is not slowed.
  *
- * The fault cannot destroy the host's own qdisc configuration. If a device has any root qdisc but the kernel's default,
- * `tc qdisc add` fails. Otherwise, deleting our qdisc brings the default back.
+ * The fault cannot destroy a qdisc that the host's owner has configured, because `tc qdisc add` fails on a device with
+ * such a root qdisc. On a device with the kernel's default, deleting our qdisc brings the default back.
  */
 function slowDown(
   { host, sudo, devices }: Inventory,
@@ -211,7 +212,10 @@ function flowsBetween({ fleet: { servers } }: Scene, inventory: Inventory, other
   };
 }
 
-/** Drops `flows` on each host in `side` for a random time. Resolves to a text with that time and the packet count. */
+/**
+ * Drops `flows` on each host in `side` for a random time. Resolves to a text for the report, which says how long that
+ * was and how many packets were dropped.
+ */
 function cutFor(
   name: FaultName,
   { random }: Scene,
@@ -250,10 +254,10 @@ done`,
   };
 }
 
-// Disk faults. They affect the whole file system that holds the fleet's folder. They therefore list the need OWN_DISK
-// (inventory.ts): the host must not use that file system for anything else.
+// Disk faults. They affect the whole file system that holds the fleet's folder. So their `needs` include OWN_DISK
+// (inventory.ts), which means that the host uses that file system for nothing else.
 
-/** `stall` stops after this many stalls, even if its undo script never runs. */
+/** The background loop of `stall()` ends after this many stalls, even if the undo script never runs. */
 const MAX_STALLS = 200;
 
 /** Returns a fault that blocks all writes to the file system. */
@@ -266,9 +270,9 @@ const freeze = ({ host, sudo, mountPoint }: Inventory): FaultInjection => ({
 /**
  * Returns a fault in which a background loop blocks writes for `millis`, again and again.
  *
- * In the loop, `$0` is the undo script (arming.ts), which locks its own file while it runs, and then deletes that file.
- * The loop holds the same lock during each stall, and ends when the file is gone. So no stall can overlap with the
- * undo, or begin after it.
+ * No stall may overlap with the undo script, or begin after it. The undo script (arming.ts) locks its own file while it
+ * runs, and then deletes that file. So the loop, which has the file's path in `$0`, holds the same lock during each
+ * stall, and ends when the file is gone.
  */
 function stall(inventory: Inventory, millis: number): FaultInjection {
   const { host, apply, undo } = freeze(inventory);

@@ -31,7 +31,7 @@ export interface FleetOptions {
   readonly onWaiting: (text: string) => void;
 }
 
-/** The programs that every fault needs on a host, for the watchdog and the undo script (arming.ts). */
+/** The programs that every fault needs on a host, so that the fault is undone even if this process dies (arming.ts). */
 const ARMING = [tool('flock'), tool('setsid')];
 
 const refusal = (code: 'BAD_OPTION' | 'NOT_EMPTY' | 'UNREACHABLE', reason: string, remedy: string): ScriptoriumError =>
@@ -93,7 +93,10 @@ export async function healFleet(fleet: Fleet): Promise<void> {
   if (undone.includes(true)) await untilHealthy(fleet, fleet.hosts[0]!, () => {}).catch(unreachable);
 }
 
-/** Returns a target that injects faults into the fleet. It extends `joined`, the target that `joinCluster` returned. */
+/**
+ * Returns a target that injects faults into the fleet.
+ * @param joined - The same cluster as a target without faults, from `joinCluster` (../running-cluster.ts).
+ */
 export async function stressFleet(
   fleet: Fleet,
   contacts: Contacts,
@@ -109,7 +112,8 @@ export async function stressFleet(
   // The files that `fleet up` has installed may still be only in the page cache, where a reboot would lose them.
   if (faults.includes('power-loss'))
     await allEnded(fleet.hosts.map((host) => runOn(host, 'sync', `sync -f ${quote(host.root)} /etc`)));
-  // A power loss has two variants, with and without frozen disks (`losePower`). List it twice, so that both occur.
+  // A power loss has two variants that alternate: with and without frozen disks (`losePower` in faults.ts). List the
+  // fault twice, so that both variants occur.
   if (faults.includes('power-loss')) faults.push('power-loss');
   const next = orderOf(options.seed, faults);
   return {

@@ -6,8 +6,9 @@
  * for an order. This file runs the search and explains a failure. Each key is searched separately, because a history is
  * linearizable if and only if the history of every single key is linearizable (Herlihy and Wing).
  *
- * The search gives up after visiting a fixed number of states, called configurations. The verdict is then `undecided`,
- * which never counts as a pass. This budget is not a time limit, so a history gets the same verdict on every computer.
+ * The search has a budget: a fixed number of configurations, which here means states of the search. If it has visited
+ * that many, it gives up with the verdict `undecided`, which never counts as a pass. The budget is not a time limit, so
+ * a history gets the same verdict on every computer.
  */
 import { type Action, type Operation, REFUSED, type Result } from './history.ts';
 import { perform } from './model.ts';
@@ -23,7 +24,7 @@ export interface Verdict {
   readonly operations: number;
   /** The number of configurations visited, summed over all keys. */
   readonly configurations: number;
-  /** Explains the verdict, for the first key that has this verdict. Empty if the history is valid. */
+  /** Explains the first invalid key, or else the first undecided key. Empty if the history is valid. */
   readonly report: string;
 }
 
@@ -71,7 +72,10 @@ function describe(operation: Operation): string {
   return `${span.padEnd(16)} ${operation.client.padEnd(8)} ${describeAction(operation.action)} → ${answer}`;
 }
 
-/** Returns the history as it was at the time `position`. Calls that were answered later have an unknown outcome. */
+/**
+ * Returns the history as it was at the time `position`, which is a value of the event counter (history.ts). Calls that
+ * were answered later have an unknown outcome.
+ */
 function until(operations: readonly Operation[], position: number): Operation[] {
   return operations
     .filter((operation) => operation.startedAt <= position)

@@ -1,6 +1,7 @@
 /**
- * Lowe's cache of visited configurations. The search builds an order by "placing" one operation after another at its
- * end, and backtracks when an answer contradicts the model (model.ts).
+ * Decides whether the operations on one key are linearizable. This is the depth-first search of Wing and Gong, with
+ * Lowe's cache of visited configurations. The search builds an order of the operations by "placing" one after another
+ * at the order's end, and backtracks when an answer contradicts the model (model.ts).
  *
  * An answered operation must be placed. An "unknown" operation, whose answer was lost, may be placed ("used") or left
  * out. A "configuration" is a state of the search: the answered operations placed so far, the unknown operations used,
@@ -63,8 +64,8 @@ class Search {
   /** Every answered operation before this position is placed. */
   lowest = 0;
   /**
-   * The visited configurations. A map key encodes `placed` and the value. It maps to the `usedUnknown` of each visit
-   * with that map key.
+   * The visited configurations. Each string encodes `placed` and the value. Its list has the `usedUnknown` of every
+   * visit with those placed operations and that value.
    */
   readonly visited = new Map<string, bigint[]>();
   configurations = 0;
@@ -100,7 +101,10 @@ class Search {
     return choices.concat(this.unknownChoices(usedUnknown, firstEnd));
   }
 
-  /** For each distinct action, returns the earliest unused unknown operation that started before `firstEnd`. */
+  /**
+   * For each distinct action, returns the earliest unused unknown operation that started before `firstEnd`.
+   * @param firstEnd - The earliest end among the answered operations that are not placed yet.
+   */
   unknownChoices(usedUnknown: bigint, firstEnd: number): Choice[] {
     const choices = new Map<string, Choice>();
     for (const [position, operation] of this.unknown.entries()) {

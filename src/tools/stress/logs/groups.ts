@@ -34,7 +34,7 @@ const STATUS_REST_MILLIS = 250;
 const MAX_LAG = 500;
 /** The number of finished jobs that a trim leaves in the log. */
 const KEPT_JOBS = 1_000;
-/** The number of jobs that must be acknowledged between two faults. */
+/** The number of jobs that must be acknowledged between two faults, to show that the cluster has recovered. */
 const JOBS_BETWEEN = 50;
 /** A job always fails if its index is a multiple of this number. */
 const FAILING = 37;
@@ -192,7 +192,8 @@ class GroupsWorkload implements Workload {
   async #consume(group: ConsumerGroup, random: Random): Promise<void> {
     const received = this.#checker.beginReceive();
     const options = { max: random.integer(1, MAX_AT_ONCE), waitMillis: WAIT_MILLIS, signal: this.#clients.signal };
-    // `receive` may succeed without a write, so it does not show that the cluster accepts writes. Record it as a read.
+    // `receive` can succeed without writing, so its success does not show that the cluster accepts writes. It is
+    // therefore recorded as a read.
     const ending = await this.#clients.call('read', () => group.receive(options));
     if (ending.kind !== 'answered') return;
     for (const message of ending.value) checkJob(message);
@@ -223,7 +224,7 @@ class GroupsWorkload implements Workload {
     if (random.chance(0.005)) await pause(random.integer(GROUP.ackMillis, 2 * GROUP.ackMillis));
     if (message.index % FAILING === 0 || random.chance(0.1)) throw FAILURE;
     // `work` acknowledges a job when this handler returns, but does not report whether that succeeded. So acknowledge
-    // half of the jobs explicitly. The checker then knows their outcome, and can be stricter.
+    // half of the jobs explicitly. For those jobs, the checker learns whether it succeeded, and can be stricter.
     if (random.chance(0.5)) await this.#acknowledge(message);
     this.#checker.mayBeAcknowledged(message.index);
   }

@@ -1,9 +1,9 @@
 /**
  * Checks that the readers of one stream in a stress run all see the same messages, with none lost, duplicated or
  * reordered. A position in the stream is the number of messages before it. Several producers write concurrently, so
- * the order is not known in advance: the first reader to reach a position establishes which message is there. That must
- * be the next message of one of the producers. Every later reader must find the same message. A violation throws
- * WrongAnswer.
+ * the order is not known in advance: the first reader to reach a position establishes which message is there. That
+ * message must be the next one in its producer's sequence. Every later reader must find the same message there. A
+ * violation throws WrongAnswer.
  */
 import { sum } from '../../../base/statistics.ts';
 import { WrongAnswer } from '../answers.ts';
@@ -19,11 +19,14 @@ export const START: Bookmark = { position: 0, offset: '-1' };
 
 export class StreamChecker {
   readonly name: string;
-  /** A producer numbers its messages from 1. These arrays hold each producer's last number sent, acknowledged, read. */
+  /**
+   * A producer numbers its messages from 1. For each producer, these three arrays hold the highest number that was
+   * sent, that was acknowledged, and that any reader has seen.
+   */
   readonly #sent: number[];
   readonly #acknowledged: number[];
   readonly #read: number[];
-  /** The messages that readers have seen, in stream order. The first `#forgotten` of them have been dropped. */
+  /** The messages that readers have seen, in stream order. It begins at the position `#forgotten` (see `forget`). */
   readonly #order: Omit<Message, 'text'>[] = [];
   #forgotten = 0;
   /** The server is allowed to have trimmed the messages before this position. */
@@ -85,9 +88,9 @@ export class StreamChecker {
   }
 
   /**
-   * Returns whether a read from this bookmark is known to begin at the bookmark's position. That is false for `START`
-   * after a trim. The offset of `START` means "the oldest remaining message", and the server does not say how many
-   * messages were trimmed.
+   * Returns whether a read from this bookmark is known to begin at the bookmark's position. That is false only for
+   * `START` after a trim: its offset then means "the oldest remaining message", and the server does not say how many
+   * messages were trimmed before that one.
    */
   canPlace({ position, offset }: Bookmark): boolean {
     return position !== START.position || offset !== START.offset || this.#mayBeTrimmed === 0;

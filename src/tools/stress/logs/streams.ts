@@ -222,9 +222,9 @@ class StreamsWorkload implements Workload {
     this.#producers += 1;
     clients.repeat(async () => {
       const startMillis = performance.now();
-      // A restarted producer begins a new epoch, and the server must refuse (status 400) any request of that epoch that
-      // arrives before the epoch's first request. The requests of a burst can overtake each other, so after a restart
-      // the first message is sent alone.
+      // A restarted producer begins a new epoch, whose first request must have the sequence number 0. If a later
+      // request overtakes that one, the server refuses it with status 400. The requests of a burst can overtake each
+      // other, so after a restart the first message is sent alone.
       for (let left = hasRestarted ? 1 : random.integer(1, MAX_BURST); left > 0; left--)
         producer.append(JSON.stringify(checker.next(number)));
       await producer.flush();
@@ -315,9 +315,12 @@ class StreamsWorkload implements Workload {
    * Trims the stream periodically, but only messages that all live readers have read.
    *
    * `truncatePrefix` takes an index of the named log, while readers know only positions, and the exact position of an
-   * index is unknown. So each round notes the log's last index in `ends`, with two bounds for its position: `atLeast`
-   * is the number of messages acknowledged before the index was read, and `atMost` is the number sent afterwards. The
-   * log is trimmed up to a noted index once every live reader has reached the position `atMost + keeps`.
+   * index is unknown. So each round asks for the log's last index, and notes it in `ends` with two bounds for its
+   * position:
+   * - `atLeast` is the number of messages that had been acknowledged when the question was sent.
+   * - `atMost` is the number of messages that had been sent when the answer arrived.
+   *
+   * The log is trimmed up to a noted index once every live reader has reached the position `atMost + keeps`.
    */
   #keepTrimming(state: StreamState): void {
     const { checker, keeps, readers } = state;

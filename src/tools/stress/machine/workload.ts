@@ -28,7 +28,7 @@ const REST_MILLIS = 30;
  */
 const LAG_MILLIS = 4;
 const POLL_MILLIS = 500;
-/** The next fault waits until this many more replies have been compared with the replay. */
+/** Between two faults, at least this many replies must be compared with the replay, beyond those already waiting. */
 const REPLIES_BETWEEN = 50;
 
 /**
@@ -143,9 +143,9 @@ export async function openMachine(machine: UserMachine, context: WorkloadContext
     },
     closePhase: async () => clients.check(),
     async finish() {
-      // Wait until a digest that covers all calls so far has been compared. The callers keep calling meanwhile, because
-      // `compareStates` reports a wrong digest only once the replay has reached the digest's index. The replay advances
-      // only with commands, so that may take one more command.
+      // Wait until a digest that covers all calls so far has been compared. The callers must keep calling meanwhile.
+      // `compareStates` reports a wrong digest only once the replay has reached the digest's index, and the replay sees
+      // only commands. If the entry at that index is not a command, it takes a later command to get there.
       const index = checker.entries[0]?.digest === undefined ? 0 : acknowledgedIndex;
       await clients.until("a digest of the workers' state", () => comparedIndex >= index);
       isCalling = false;

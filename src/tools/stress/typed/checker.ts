@@ -21,6 +21,7 @@ interface Timer {
 }
 
 export class TypedChecker {
+  /** `acrossVersions` counts the timers that were set under one version of the machine and fired under a later one. */
   readonly counts = { events: 0, fired: 0, cancelled: 0, replaced: 0, versions: 0, acrossVersions: 0 };
   readonly #pending = new Map<string, Timer>();
   #lastFired: Timer = { dueMillis: 0, sequence: 0 };

@@ -25,7 +25,10 @@ const CALLERS = 8;
 /** The deadline of a call. It is short, so that faults leave some calls without an answer. */
 const DEADLINE_MILLIS = 1_500;
 const REST_MILLIS = 40;
-/** A timer's delay is drawn from 0 up to one of these bounds. The largest bound is longer than most faults last. */
+/**
+ * A timer's delay is random, between 0 and a bound that is picked from this list. The largest bound is longer than most
+ * faults.
+ */
 const DELAYS_MILLIS = [0, 50, 1_000, 10_000];
 /** The number of timers that must fire between two faults. */
 const FIRED_BETWEEN = 30;
@@ -82,8 +85,8 @@ class TypedWorkload implements Workload {
   }
 
   /**
-   * Stops the callers and waits for the remaining timers. Without calls, only the leader's own entries advance the
-   * log's time, so this also tests that the leader fires timers in an idle cluster.
+   * Stops the callers and waits for the remaining timers. This also tests that timers fire in an idle cluster, where
+   * the log's time advances only through entries that the leader adds by itself.
    */
   async finish(): Promise<void> {
     const clients = this.#clients;

@@ -9,7 +9,8 @@
  *    for each run of consecutive records that the data blob holds.
  *
  * If possible, the scribes are not sent the bytes. They get a `DataBlobPlan` instead, which tells them how to assemble
- * the data blob from their own disks. The code calls this "local". A `DataBlobPlan` is not the same as a `Plan`.
+ * the data blob from their own disks. The code calls this "local". A `DataBlobPlan` is not the same as a `Plan`. The
+ * `content` of a flush is either the records themselves or, if `isPlan` is set, an encoded `DataBlobPlan`.
  *
  * It is harmless if a step fails, or if a log has changed since the work was planned. The named logs point to the new
  * data blob only once the state machine has accepted the commit operation.
@@ -36,15 +37,15 @@ export type DataBlobBuilderHost = Pick<LogHost, 'sender' | 'dataBlobs' | 'flushi
 
 /**
  * The builder is full when its commit operation has this size. That leaves room in the log entry for the moves of one
- * more `Plan` (one answer of the state machine), even if all its logs have names of the maximum length.
+ * more `Plan`, even if all its logs have names of the maximum length, 200 bytes.
  */
 const ENOUGH_ENTRY_BYTES = MAX_ENTRY_BYTES - (MAX_PLANNED + 2) * (MOVE_BYTES + 200);
 /** The builder is full with this many extents. This bounds the memory and time that tiny extents take. */
 const ENOUGH_EXTENTS = 20_000;
 /**
- * The builder stops being local (`isLocal`) when the content of its flushes reaches this size. The size is half the
- * maximum of a `DataBlobPlan`, which leaves room for one more call of `add`. Much content in a `DataBlobPlan` is also
- * wasteful: it is a log entry, so the scribes write any records in it twice, to the log and to the data blob.
+ * The builder stops being local when the `content` of its flushes reaches this size. The size is half the maximum of a
+ * `DataBlobPlan`, which leaves room for one more call of `add`. A large `DataBlobPlan` is also wasteful. It is a log
+ * entry, so the scribes write the records that it contains twice: to the log, and to the data blob.
  */
 const ENOUGH_CONTENT_BYTES = MAX_PLAN_BYTES / 2;
 
@@ -201,8 +202,8 @@ export class DataBlobBuilder {
         this.#flushes.map(({ content }) => content),
       );
     await dataBlobs.assemble(dataBlob, this.#flushes.map(planOf)).catch((cause: unknown) => {
-      // NotAssembled makes the flusher send the bytes instead. That is worth trying whatever the error's code is. The
-      // code describes the failure of only one scribe, and the others may have failed just for lack of source bytes.
+      // Whatever the error's code is, throw NotAssembled, which makes the flusher send the bytes instead. The code
+      // describes the failure of only one scribe. The others may merely have lacked the bytes that the plan refers to.
       throw !isScriptoriumError(cause) ? cause : new NotAssembled(cause.message, { cause });
     });
   }
@@ -218,10 +219,10 @@ const HEADER = Buffer.alloc(RECORD_HEADER_BYTES);
 /**
  * Adds instructions to `plan` that copy an extent into a merged extent.
  *
- * A record's header holds its length and its time. In an extent's first record, the time 0 stands for the extent's
- * `oldestMillis`. In the middle of a merged extent, 0 would stand for the time of the preceding record. So the first
- * record's time is not copied: the plan contains the real time. If the extent has only one record, the record's length
- * is known too, and the plan contains the whole header.
+ * The time of the extent's first record is not copied, because it may be 0. At the start of an extent, 0 stands for the
+ * extent's `oldestMillis`, but in the middle of the merged extent it would stand for the time of the preceding record.
+ * So the plan contains the real time as a literal. If the extent has only one record, that record's length is known
+ * too, and the literal is the whole header: the length and the time.
  */
 function planCopy(plan: DataBlobPlan, { dataBlob, offset, count, bytes, oldestMillis }: Extent): void {
   HEADER.writeUInt32LE(bytes - RECORD_HEADER_BYTES);

@@ -25,7 +25,7 @@ export function flushThresholdsOf(given: Partial<FlushThresholds> | undefined): 
   };
 }
 
-/** The target size of an extent, in bytes. */
+/** The target size in bytes of an extent: a run of consecutive records of one log in one data blob. */
 export const extentBytesOf = ({ flushBytes }: FlushThresholds): number => Math.ceil(flushBytes / 8);
 /** The total size of all tails at which the leader begins to delay appends. */
 export const maxTailBytesOf = ({ flushBytes }: FlushThresholds): number => 2 * flushBytes;

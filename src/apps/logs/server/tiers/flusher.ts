@@ -6,8 +6,9 @@
  * - Compaction merges small extents, empties data blobs that are mostly unused, and enforces retention.
  *
  * Each job works in sweeps. A sweep is one pass over all logs, and advances in steps of at most one data blob. In each
- * step, the job asks the state machine for plans (../../state/tiers/planner.ts), and passes them to a
- * `DataBlobBuilder`, which carries them out. If either job falls behind, `admit` makes appends wait.
+ * step, the job asks the state machine for plans, which list the records to move or drop
+ * (../../state/tiers/planner.ts). A `DataBlobBuilder` carries them out. If either job falls behind, `admit` makes
+ * appends wait.
  *
  * The flusher also sends the catalog to the scribes. The catalog lists the data blobs that the state machine still
  * needs, so that the scribes can delete all other data blobs.
@@ -52,8 +53,8 @@ const NEVER = Number.POSITIVE_INFINITY;
  */
 const MAX_OWED_EXTENTS = 2 ** 20;
 /**
- * Each compaction step lowers the count of owed extents by at least this much, so that waiting appends can resume
- * before the sweep ends.
+ * Each compaction step lowers `#owedExtents`, which is only an estimate, by at least this much, even if the step merges
+ * fewer extents. That lets waiting appends resume before the sweep ends.
  */
 const STEP_EXTENTS = 2048;
 /**
@@ -250,9 +251,9 @@ export class Flusher {
     const sweep = this.#flushing;
     const isDone = await this.#attempt('flushing', () => this.#step(sweep));
     if (isDone) this.#errors.delete('flushing');
-    // If the step stopped inside a log, resume at the start of that log's tail, not at the place where it stopped. If
-    // the state machine rejected this step's data blob, the records before that place are still in the tail, and a tail
-    // must be flushed in order.
+    // The step may have stopped in the middle of a log's tail. Continue at the start of that tail, because a tail must
+    // be flushed in order, and the state machine may have rejected this step's data blob. In that case, the records
+    // that this step has visited are still in the tail.
     sweep.next = sweep.next === null ? null : { log: sweep.next.log, index: 0 };
     if (sweep.next !== null) return;
     sweep.next = SWEEP_START;
@@ -350,8 +351,9 @@ export class Flusher {
     this.#measured(tailBytes, maxTailBytesOf(flushing));
     this.#flushAt = tailBytes === 0 ? NEVER : Math.min(this.#flushAt, systemClock.now() + flushing.flushMillis);
     if (tailBytes === 0) this.#errors.delete('flushing');
-    // The fingerprint needs only the number of live data blobs, not their ids. While `through` and `open` stay the
-    // same, data blobs can only be removed, so any change alters that number.
+    // `through` is the highest id that the catalog covers, `open` lists the data blobs that are being written, and
+    // `live` lists those in use. While `through` and `open` stay the same, the other live data blobs can only become
+    // fewer. So the fingerprint needs only their number, not their ids.
     const fingerprint = `${through} ${live.filter((id) => !open.includes(id)).length} ${open}`;
     if (through === 0 || fingerprint === this.#sentCatalog) return catalog;
     if (await this.#attempt('sending the catalog', () => dataBlobs.retain({ index, through, live, open }))) {
@@ -433,8 +435,8 @@ export class Victims {
 }
 
 /**
- * Returns the data blobs whose size exceeds `factor` times the bytes in them that are still needed. But if the total
- * size of `dataBlobs` is at most `factor` times their total needed bytes, returns an empty list.
+ * Returns the wasteful data blobs: those whose size exceeds `factor` times the bytes in them that are still needed.
+ * Returns none as long as all `dataBlobs`, taken together, are not wasteful.
  */
 function wasteful(dataBlobs: readonly DataBlobUsage[], factor: number): readonly DataBlobUsage[] {
   const excessOf = ({ bytes, usedBytes, hasOutOfLineValues }: DataBlobUsage): number =>

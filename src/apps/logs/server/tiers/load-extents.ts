@@ -22,6 +22,8 @@ export async function loadExtents(
   // An extent that is not in a data blob yet carries its bytes in `records`, and needs no request.
   for (const extent of extents) if (extent.records !== undefined) take(extent, recordsOf(extent, extent.records));
   const flushed = extents.filter(({ records }) => records === undefined);
+  // A span is a range of a data blob that one request reads. `spans` is an iterator, which all concurrent calls of
+  // `work` share, so each span is read only once.
   const spans = spansOf(
     flushed.map((extent) => ({ dataBlob: extent.dataBlob, offset: extent.offset, length: extent.bytes, extent })),
   ).values();

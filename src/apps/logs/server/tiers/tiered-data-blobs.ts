@@ -1,5 +1,8 @@
 /**
  * The store through which a worker reads the data blobs of named logs. It has two tiers: the scribes and the archive.
+ * A data blob is "cold" if its id is at most `ColdTier.through`. The archive has such a data blob, and the scribes may
+ * have deleted theirs.
+ *
  * A cold data blob is read from the archive first, and any other data blob from the scribes first. If that read fails,
  * the other tier is tried. Writes always go to the scribes.
  */
@@ -44,7 +47,7 @@ export class TieredDataBlobs implements DataBlobStore {
     try {
       return await fromScribes();
     } catch (error) {
-      // The scribes may have learned before this worker that the data blob is cold, and deleted it.
+      // The data blob may be cold although this worker does not know it yet. The scribes may then have deleted it.
       const cold = this.#cold();
       if (cold === null) throw error;
       return await this.#fromArchive(cold, id, offset, length).catch((other: unknown) =>

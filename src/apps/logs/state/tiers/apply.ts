@@ -1,7 +1,11 @@
 /**
- * Applies the operations of the leader's flusher to the state machine: opening a data blob, committing the records that
- * were moved into it, and trimming old records off a log (a "cut"). The flusher planned each operation from an earlier
- * state, so each is checked against the current state. Any part that is no longer valid has no effect.
+ * Applies the operations of the flusher, the leader's job that moves records of named logs into data blobs:
+ * - `openDataBlob` gets the id for a new data blob.
+ * - A commit reports that this data blob has been written, and which records it holds.
+ * - A cut trims a log's oldest records, as the log's retention requires.
+ *
+ * The flusher planned each operation from an earlier state, so each is checked against the current state. Any part that
+ * is no longer valid has no effect.
  */
 import { type Answer, STATUS } from '../../format/operations.ts';
 import {
@@ -37,8 +41,8 @@ export function applyFlusherOperation(logs: Logs, operation: Exclude<TierOperati
 }
 
 /**
- * Records that `dataBlob` has been written. Each of the `moves` names records of one log that were copied into the data
- * blob, and points that log at the copy. Answers with the number of moves that were still valid.
+ * Notes that `dataBlob` has been written. Each of the `moves` names records of one log that were copied into the data
+ * blob. If the move is still valid, the log uses that copy from now on. Answers with the number of valid moves.
  */
 function commit(logs: Logs, { dataBlob, moves }: CommitDataBlob): Answer {
   const size = moves.reduce((sum, { bytes }) => sum + bytes, 0);

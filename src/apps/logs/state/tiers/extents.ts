@@ -60,8 +60,8 @@ export class Extents {
     const stored = this.#stored;
     if (this.#length === 0) return null;
     if (typeof stored !== 'string') return this.at(this.#length - 1);
-    // In the string, each number is a varint whose last character is below BASE (see `encodeNumbers`).
-    // Scan back over the FIELDS numbers of the last extent.
+    // Scan back over the last FIELDS numbers. Each number is a varint (see `encodeNumbers`), in which only the last
+    // character has a code below BASE. `ends` counts those characters.
     let start = stored.length;
     for (let ends = 0; start > 0 && (stored.charCodeAt(start - 1) >= BASE || ends++ < FIELDS); ) start--;
     return this.#extentIn(decodeNumbers(stored, start), 0);
@@ -138,7 +138,7 @@ export class Extents {
     for (const { firstIndex, records } of extents)
       if (records !== undefined) this.#held = (this.#held ?? new Map()).set(firstIndex, new Uint8Array(records));
     const numbers = typeof this.#stored === 'string' ? this.#numbers.slice() : this.#stored;
-    // Splice in place, without rebuilding the list: committing one data blob may change a list thousands of times.
+    // Splice in place, because copying a long list would be slow: one new data blob may cause thousands of these calls.
     numbers.splice(start * FIELDS, (end - start) * FIELDS, ...added.slice(0, MAX_ARGUMENTS));
     for (let at = MAX_ARGUMENTS; at < added.length; at += MAX_ARGUMENTS)
       numbers.splice(start * FIELDS + at, 0, ...added.slice(at, at + MAX_ARGUMENTS));

@@ -23,7 +23,7 @@ export class Ledger {
   tailBytes = 0;
   /** Total number of extents in all logs. */
   extents = 0;
-  /** Index of the log entry with the most recently applied operation. */
+  /** Index of the log entry that contained the most recently applied operation. */
   index = 0;
   /** The command that is being applied; null between commands. This field is not saved in snapshots. */
   source: Source | null = null;
@@ -80,8 +80,9 @@ export class Ledger {
   }
 
   /**
-   * Notes that out-of-line values go to the data blob `id` from now on. An `id` of 0 means that no data blob is open
-   * for them. Returns false if nothing has changed.
+   * Notes that out-of-line values go to the data blob `id` from now on. Returns false if nothing has changed.
+   * @param id - The data blob's id, or 0 if no data blob is open for out-of-line values.
+   * @param index - The index of the log entry that is being applied.
    */
   openForOutOfLineValues(id: number, index: number): boolean {
     if (id === this.#outOfLineDataBlob) return false;
@@ -97,7 +98,8 @@ export class Ledger {
    * refuses the appends that refer to it.
    */
   noteOutOfLineValue({ dataBlob, offset, length }: DataBlobRange, index: number): void {
-    // The data blob may have been opened before a code upgrade, in which case this ledger has not seen it yet.
+    // Normally the ledger already knows that this data blob is open, and the call does nothing. But the data blob may
+    // have been opened before the code upgrade that started this state machine.
     this.openForOutOfLineValues(dataBlob, index);
     this.#outOfLineBytes = offset + length;
     const known = this.#dataBlobs.get(dataBlob);

@@ -11,8 +11,8 @@ import { DataBlobPlan } from '../../../../wire/data-blob-plan.ts';
 import { RECORD_HEADER_BYTES, recordAfter } from '../../format/records.ts';
 
 /**
- * A smaller record is copied into the plan instead of being referred to. A reference would not be worth its cost: it
- * takes 34 bytes, and makes each scribe read the log entry.
+ * The smallest record that a plan refers to by its origin. A smaller record is copied into the plan, because a
+ * reference has a cost too: it takes 34 bytes, and makes each scribe read the log entry.
  */
 const MIN_NAMED_BYTES = 256;
 /** Each origin is stored as three numbers: the record's index, its log entry's index, and its offset in the command. */
@@ -52,8 +52,9 @@ export class Origins {
   }
 
   /**
-   * Returns an encoded `DataBlobPlan` for the `count` records in `parts`, of which the first has the index
-   * `firstIndex`. Returns null if none of these records has a known origin.
+   * Returns an encoded `DataBlobPlan` for `count` consecutive records, or null if none of them has a known origin.
+   * @param firstIndex - The index of the first record in its named log.
+   * @param parts - Buffers that hold these records in order, each record with its header.
    */
   planFor(firstIndex: number, count: number, parts: readonly Uint8Array[]): Uint8Array | null {
     const numbers = this.#numbers;

@@ -2,9 +2,10 @@
  * Finds work for the leader's flusher. This runs in the state machine, as a query that changes nothing. The flusher
  * asks for one of two kinds of plan:
  *
- * - A flush plan lists in-memory records to write to a data blob.
- * - A compaction plan lists records to trim, small extents to merge, and extents to move out of victims. An extent is a
- *   run of one log's records in one data blob. A victim is a data blob that the flusher wants to empty.
+ * - A flush plan lists in-memory records to write to a data blob. They become extents: runs of one log's records in one
+ *   data blob.
+ * - A compaction plan lists records to trim, small extents to merge, and extents to move out of victims. A victim is a
+ *   data blob that the flusher wants to empty.
  *
  * The state machine applies no commands while a query runs. So each plan covers a bounded amount of work, and says
  * where the next plan should continue.
@@ -22,21 +23,24 @@ import { Ledger } from './ledger.ts';
 /** Maximum number of logs and extents that one query visits. */
 const MAX_VISITS = 10_000;
 /**
- * The upper bound for a query's `enoughBytes`: the number of bytes to copy or to read at which a plan is full. A plan
- * can exceed that number by one extent and one record, and then still stays below 4 MiB.
+ * A plan is full once it has `query.enoughBytes` bytes to copy or to read. This constant caps that value. A plan can
+ * overshoot by one extent and one record, but still stays below 4 MiB.
  */
 const MAX_ENOUGH_BYTES = 1024 * 1024;
 const MAX_EXTENT_BYTES = 1024 * 1024;
 /**
- * A run of small extents is merged if it has at least MIN_MERGED extents, and their total size is at least GROWTH times
- * the size of the first extent. It is also merged at MAX_MERGED extents, or at half the desired size of an extent.
+ * Consecutive small extents are merged in any of three cases:
+ *
+ * - There are at least MIN_MERGED of them, and together they are at least GROWTH times as large as the first.
+ * - There are MAX_MERGED of them.
+ * - Together they have half the size that the query wants for a new extent (`extentBytes`).
  */
 const MIN_MERGED = 8;
 const MAX_MERGED = 256;
 const GROWTH = 4;
 /**
  * An extent of large out-of-line values is normally not merged with others, because merging rewrites its bytes. But
- * each extent takes 48 bytes of memory. So once all logs together have this many extents, that exemption ends.
+ * each extent takes 48 bytes of memory. So once all logs together have this many extents, these are merged too.
  */
 const MAX_EXTENTS = 2 ** 20;
 
@@ -45,6 +49,7 @@ export const plan = (logs: Logs, query: PlanQuery): Plan => new Planner(query, l
 class Planner {
   readonly #query: PlanQuery;
   readonly #ledger: Ledger;
+  /** True while retention is suspended after a restore. No trims are planned then. */
   readonly #isHeld: boolean;
   readonly #extentBytes: number;
   readonly #victims: ReadonlySet<number>;
@@ -196,8 +201,9 @@ keepShape(
 );
 
 /**
- * Returns what to drop from the start of a log, or null if there is nothing to drop. The result covers records beyond
- * the log's retention, and records that were already trimmed but still take space in the log's first extent.
+ * Returns what to drop from the start of a log, or null if there is nothing to drop. Two kinds of record are dropped:
+ * those that exceed the log's maximum age or size, and those that were already trimmed but still take space in the
+ * log's first extent.
  */
 function trimOf(identity: LogIdentity, records: Records, nowMillis: number): Trim | null {
   const { retention, extents } = records;

@@ -9,7 +9,7 @@ import { countWhile } from '../count-while.ts';
 
 /** Chunks grow up to this size. A longer record gets a chunk of its own. */
 const CHUNK_BYTES = 64 * 1024;
-/** When a buffer is full, its replacement has this many times the size that is needed. */
+/** When a chunk's buffer is full, it is replaced by a buffer of GROWTH times the size that is needed. */
 const GROWTH = 1.5;
 /**
  * A small buffer grows faster: by the factor `SMALL.growth`, up to the size `SMALL.bytes`. This saves allocations,
