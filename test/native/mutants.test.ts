@@ -67,8 +67,10 @@ for (const [name, find, replace] of MUTANTS)
 test('the comparison catches an append after a newer vote, caused by a grant that is not revoked', async () => {
   const hook = `export async function load(url, context, next) {
     const loaded = await next(url, context);
+    // The comparison must catch the bug without the help of the driver's assertions.
+    if (url.endsWith('core/assert.js')) return { ...loaded, source: String(loaded.source).replace('!condition', 'false') };
     if (!url.endsWith('node/scribe/driver.js')) return loaded;
-    const find = /this.#revoke\\(\\);(\\s+let heard)/;
+    const find = /this.#revoke\\(\\);(\\s+let allowed)/;
     const replace = "if (!/ote$/.test(event.message?.kind)) this.#revoke(); else this.#renew();$1";
     return { ...loaded, source: String(loaded.source).replace(find, replace) };
   }`;

@@ -143,7 +143,7 @@ export async function uncheckedTail(world: World): Promise<void> {
   cluster.kill(old);
   await world.sleep(500);
   const why = `${upgraded.node!.whyNotReady()}`;
-  demand(why.startsWith('HALTED: entries'), 'silent-divergence', () => `while it restarts, it says ${why}`);
+  demand(why.startsWith('HALTED: applying entries'), 'silent-divergence', () => `while it restarts, it says ${why}`);
   await world.sleep(5000);
   const error = await readError(stage);
   demand(error === null, 'state-not-rebuilt', () => `a snapshot has every command, but a read gets ${error}`);

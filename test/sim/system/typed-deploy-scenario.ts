@@ -22,10 +22,10 @@ const THIRD = SECOND.replace('2, migrations: {', '3, migrations: { 3: (old) => o
 /** Typos that a dry run must catch: the correct text, the faulty text, and the expected reason for the refusal. */
 const SLIPS = [
   ['it.balance', 'it.balanse', /money is undefined/],
-  ['accounts.set', 'accounts.put', /fails: open: /],
-  ['money.cents--', 'balance.cents--', /fails: charge: /],
-  ['money.cents +=', 'money.cent +=', /fails: add: .*money\.cent becomes NaN/],
-  ['money.cents)', 'money.cent)', /fails: cents: result is NaN/],
+  ['accounts.set', 'accounts.put', /fails with the new code: open: /],
+  ['money.cents--', 'balance.cents--', /fails with the new code: charge: /],
+  ['money.cents +=', 'money.cent +=', /fails with the new code: add: .*money\.cent becomes NaN/],
+  ['money.cents)', 'money.cent)', /fails with the new code: cents: result is NaN/],
 ] as const;
 
 function write({ world }: Cluster, file: string, source: string): URL {
