@@ -51,8 +51,8 @@ const checkOptions = optionsCheck<WorkerNodeOptions>({ ...WORKER_RULES, archive:
 export type LaunchOptions = WorkerSettings & Omit<WorkerNodeOptions, keyof WorkerSettings>;
 
 /**
- * @internal Rejects with BAD_OPTION if the archive options are wrong. A node may wait a long time for its peers before
- * it starts its worker. It calls this function before that wait, so that the user sees the mistake immediately.
+ * @internal Rejects with BAD_OPTION if the archive options are wrong. A node calls this before it waits for its peers,
+ * which can take long. The user thus sees a mistake at once, and not only when the node starts its worker.
  */
 export async function checkArchiveOptions(options: ArchiveOptions | undefined): Promise<void> {
   await archiveService(options);
@@ -75,8 +75,8 @@ export async function launchWorker(options: LaunchOptions, overrides?: WorkerOve
   checkOptions(options);
   const logs = { load: async () => (await import('./apps/logs/server/server.ts')).logsServiceWith(options.flushing) };
   const services = { logs, ...BUILT_IN_SERVICES, archive: await archiveService(options.archive) };
-  // This import is dynamic because a program that uses only the client also loads this file, by importing the package.
-  // If such a program is bundled, a static import would break it: the worker's thread pool fails to load in a bundle.
+  // Import the worker only when it is needed. A program that uses only the client also loads this file, through the
+  // package's entry point. Such a program may be bundled, and the worker's thread pool fails to load in a bundle.
   const { WorkerNode } = await import('./node/worker/node.ts');
   return await WorkerNode.launch(services, options, overrides);
 }

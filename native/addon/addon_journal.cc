@@ -173,11 +173,11 @@ void NativeJournal::Drive() {
 }
 
 Napi::Value NativeJournal::Flush(const Napi::CallbackInfo& info) {
-  // With io_uring, this thread submits the writes, and `watch_` notices their completion. In the other write modes, a
-  // thread of the journal writes, so there is nothing to flush. `watch_` is null then, and while the journal is closed.
+  // Only io_uring needs a flush: this thread then submits the writes, and `watch_` notices their completion. `watch_`
+  // is null in the other write modes, in which the journal's own thread writes. It is also null after close().
   if (watch_ == nullptr) return info.Env().Undefined();
-  // Drive() may find that a write has completed. flush() must not call a JavaScript listener, so it does not call
-  // Deliver() itself. Soon() makes `watch_` call Deliver() in the next turn of the event loop.
+  // Drive() submits the waiting records, and may find that an earlier write has completed. flush() must not call a
+  // JavaScript listener, so Soon() schedules Deliver() for the next turn of the event loop.
   Drive();
   if (durable_write_sequence_ > delivered_write_sequence_) watch_->Soon();
   return info.Env().Undefined();
@@ -278,9 +278,8 @@ Napi::Value NativeJournal::Close(const Napi::CallbackInfo& info) {
 Napi::Value NativeJournal::WriteSequence(Napi::Env env, const Result<uint64_t>& write_sequence) {
   if (!write_sequence.ok()) return Throw(env, write_sequence.status());
   last_write_sequence_ = write_sequence.value();
-  // While the fast path is granted, OnDurable() wakes JavaScript only if `last_write_sequence_` shows that JavaScript
-  // is waiting. The fast path's thread may have made this record durable before the assignment above, and so have
-  // skipped the wake-up. In that case, wake JavaScript here.
+  // While the fast path has a grant, OnDurable() wakes JavaScript only if `last_write_sequence_` shows that JavaScript
+  // is waiting. If this record became durable before the assignment above, OnDurable() may have skipped the wake-up.
   if (durable_write_sequence_ >= write_sequence.value()) WakeUp();
   UpdateReference(env);
   return ToNumber(env, write_sequence.value());
@@ -364,8 +363,8 @@ std::optional<FastPath::Progress> NativeJournal::Revoke() {
 
 // Converts the fast path's progress into the result of renewFastPath() or revokeFastPath().
 Napi::Value NativeJournal::Report(Napi::Env env, const FastPath::Progress& progress) {
-  // The result tells JavaScript the durable write sequence number. Count that number as delivered, which saves a call
-  // of `on_durable_`. Do not do so while JavaScript waits for a record that it appended itself: it needs that call.
+  // The result includes the durable write sequence number, so `on_durable_` need not report that number again. The
+  // exception is when JavaScript waits for a record that it appended itself, because only `on_durable_` ends that wait.
   if (last_write_sequence_ <= delivered_write_sequence_)
     delivered_write_sequence_ = std::max<uint64_t>(delivered_write_sequence_, progress.durable_write_sequence);
   return ToObject(env, progress);

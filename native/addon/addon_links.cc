@@ -15,14 +15,17 @@ namespace scriptorium::addon {
 namespace {
 
 constexpr napi_type_tag kLinksTag = {0x6b1f0c5d2a7e4391, 0x9d3c58e1b40f7a26};
-// Events reach JavaScript in a shared buffer. Each event is a header followed by a payload. The header holds: u32 link
-// id, u32 payload length, u16 kind, u16 WebSocket close code, and u32 microseconds for which the addon has delayed the
-// event (see kMaxHeldMillis).
+// Events reach JavaScript in a shared buffer. Each event is a header followed by a payload. The header holds:
+//   u32  link id
+//   u32  payload length
+//   u16  kind of event
+//   u16  WebSocket close code
+//   u32  microseconds for which the addon has held the event back (see kMaxHeldMillis)
 constexpr size_t kEventHeaderBytes = 16;
 constexpr size_t kMinEventsBytes = 4096;
-// On a leader, the addon holds a scribe's reply to an append back from JavaScript until a quorum has replied, because
-// the reply cannot commit anything before then (link/held_reply.h). After this time the reply is delivered even without
-// a quorum, so that the leader still learns of that scribe's progress.
+// On a leader, a scribe's reply to an append cannot commit anything until a quorum has replied. The addon therefore
+// holds the reply back from JavaScript until then (link/held_reply.h), but for at most this long. The limit lets the
+// leader learn of that scribe's progress even without a quorum.
 constexpr uint64_t kMaxHeldMillis = 2;
 
 }  // namespace

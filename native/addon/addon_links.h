@@ -90,9 +90,9 @@ class NativeLinks final : public Napi::ObjectWrap<NativeLinks> {
   Napi::Reference<Napi::Uint8Array> events_reference_;
   std::span<uint8_t> events_;  // Shared with JavaScript.
   size_t queued_bytes_ = 0;
-  // To save calls into JavaScript, a leader's addon holds back the scribes' replies to appends (link/held_reply.h). It
-  // delivers them together once they can commit something: when `quorum_` links have reported a durable index above the
-  // commit index `commit_`. JavaScript sets both numbers with AwaitQuorum(). If `quorum_` is 0, no reply is held back.
+  // To save calls into JavaScript, a leader's addon holds back the scribes' replies to appends (link/held_reply.h). The
+  // replies are delivered together once they can advance the commit index `commit_`. That takes `quorum_` links with a
+  // durable index above `commit_`. JavaScript sets both fields with AwaitQuorum(). A `quorum_` of 0 holds nothing back.
   uint64_t quorum_ = 0;
   uint64_t commit_ = 0;
   bool has_hook_ = false;

@@ -15,6 +15,7 @@ namespace scriptorium::addon {
 
 // A task has two steps. First `work` runs on another thread, and returns a status. Then `value` runs on the JavaScript
 // thread, and builds the result. The promise is resolved with that result, or rejected if `work` has failed.
+// `value` runs even after a failure, so that it can clean up.
 class Task final : public Napi::AsyncWorker {
  public:
   using Work = std::function<Status()>;
@@ -31,7 +32,6 @@ class Task final : public Napi::AsyncWorker {
   void Execute() override { status_ = work_(); }
   void OnOK() override {
     const Napi::HandleScope scope(Env());
-    // Call `value()` even if `work` failed, because `value()` also cleans up after a failure.
     const Napi::Value value = value_(Env());
     if (status_.ok()) {
       deferred_.Resolve(value);

@@ -1,6 +1,6 @@
 // Exposes a TLS session (link/tls.h) to JavaScript. During the TLS handshake and the HTTP upgrade, JavaScript moves the
-// bytes between the socket and the session. It checks the peer's certificate, and then hands the session to
-// NativeLinks (addon_links.h).
+// bytes between the socket and the session. JavaScript also checks the peer's certificate, and then hands the session
+// to NativeLinks (addon_links.h).
 #ifndef SCRIPTORIUM_ADDON_TLS_H_
 #define SCRIPTORIUM_ADDON_TLS_H_
 

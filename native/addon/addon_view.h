@@ -1,5 +1,5 @@
 // Exposes JournalView (journal/journal_view.h), a read-only view of a journal, to JavaScript. After close(), the view's
-// index is freed as soon as the last read has ended.
+// memory is freed as soon as the last running read has ended.
 #ifndef SCRIPTORIUM_ADDON_VIEW_H_
 #define SCRIPTORIUM_ADDON_VIEW_H_
 

@@ -1,4 +1,5 @@
-// Starts the process that keeps a dead server's memory mapped for a moment (memory_holder.h explains why).
+// Starts a child process that shares the server's memory, and exits a little later than the server. The sockets of a
+// dead server then close sooner (memory_holder.h explains why).
 #include "addon/memory_holder.h"
 
 #include <fcntl.h>
@@ -14,7 +15,7 @@
 namespace scriptorium {
 namespace {
 
-// Makes a system call without the C library, which would set `errno`. The child process shares `errno` with its parent.
+// Makes a system call directly. The C library would set `errno`, which the child shares with its parent.
 long Call(long number, long first = 0, long second = 0, long third = 0) {
 #if defined(__x86_64__)
   long result;

@@ -30,8 +30,8 @@ struct FileRead {
   // The number of bytes read, or the negated errno.
   int64_t result = 0;
 
-  // Returns the smallest alignment, in bytes, that direct I/O allows for this file. An unaligned read, such as that of
-  // an out-of-line value, is widened to this alignment. So the smaller it is, the fewer unwanted bytes are read.
+  // Returns the smallest alignment, in bytes, that direct I/O allows for this file. Run() widens an unaligned read to
+  // this alignment, so a smaller alignment means that fewer unwanted bytes are read.
   size_t Unit() const { return std::clamp<size_t>(DirectAlignment(descriptor).value_or(kAlignment), 512, kAlignment); }
 
   // Performs the read and sets `result`. Reads straight into `into` if offset, length and memory are aligned to `unit`.

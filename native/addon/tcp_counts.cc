@@ -1,5 +1,5 @@
 // Reads the kernel's statistics of a TCP connection for the addon (tcp_counts.h). The code needs a file of its own,
-// because the kernel's TCP header conflicts with the C library's.
+// because <linux/tcp.h> conflicts with the C library's <netinet/tcp.h>.
 #include "addon/tcp_counts.h"
 
 #include <linux/tcp.h>
@@ -13,7 +13,7 @@ std::optional<TcpCounts> CountsOf(int descriptor) {
   tcp_info info{};
   socklen_t length = sizeof info;
   if (getsockopt(descriptor, IPPROTO_TCP, TCP_INFO, &info, &length) != 0) return std::nullopt;
-  // Retransmissions that the receiver has reported as duplicates (D-SACK), so the original packet was not lost.
+  // A retransmission was needless if the receiver reported it as a duplicate (D-SACK): the first copy had arrived.
   const uint32_t needless = info.tcpi_dsack_dups;
   return TcpCounts{
       .round_trip_micros = info.tcpi_rtt,

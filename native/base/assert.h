@@ -1,8 +1,8 @@
 // Assertions, which are enabled in every build. A journal that kept writing with a broken invariant could destroy
 // acknowledged data. A crash is safer, because recovery is designed for a crash at any instruction.
 //
-// An assertion guards only against bugs in this code. Input from a disk, a peer or a JavaScript caller must be refused
-// with a Status before it reaches an assertion, and a failed system call is not a bug.
+// Assert only what a bug in this code could break. Handle a failed system call as an error. Refuse bad input from a
+// disk, a peer or a JavaScript caller with a Status, before it reaches an assertion.
 #ifndef SCRIPTORIUM_ASSERT_H_
 #define SCRIPTORIUM_ASSERT_H_
 

@@ -35,11 +35,11 @@ inline BlockMemory AloneBlock(size_t bytes) {
   return {std::make_shared<AlignedBuffer>(bytes, alignment), 0, bytes};
 }
 
-// Cuts the memory for blocks from slabs, one block after another. If a block does not fit into the current slab, it
-// starts a new slab, whose size is the block's size rounded up to whole huge pages (2 MiB).
+// Cuts the memory for blocks from slabs, one block after another. If a block does not fit into the current slab, a new
+// slab is allocated. The new slab's size is the block's size rounded up to whole huge pages (2 MiB).
 //
-// The first two blocks get buffers of their own. A journal with little work needs only those two blocks, and would
-// waste most of a slab.
+// The first two blocks get buffers of their own instead of a slab. A journal with little work reuses those two buffers
+// for all its blocks, and would waste most of a slab.
 class BlockSlabs {
  public:
   BlockMemory Cut(size_t bytes) {

@@ -50,8 +50,9 @@ bool HasValidPlace(const uint8_t* batch) {
 }  // namespace
 
 bool IsWholeBulk(const BatchHeader& header, std::span<const uint8_t> batch) {
-  // After its first kStubBytes, a bulk batch holds `length` bytes of data. The data of an out-of-line value consists of
-  // whole 4 KiB blob blocks, and the batch also holds a 4-byte checksum for each block.
+  // The first kStubBytes of a bulk batch end with the place field and its checksum. The rest depends on the kind:
+  // - A plan has `length` bytes of data.
+  // - An out-of-line value has `length` bytes of data in whole 4 KiB blocks, plus a 4-byte checksum for each block.
   constexpr uint64_t kBlockBytes = 4096;
   constexpr uint64_t kSumBytes = 4;
   constexpr uint64_t kMaxDataBlobBytes = 64 << 20;

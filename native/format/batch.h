@@ -38,8 +38,9 @@ inline constexpr size_t kPlaceOffset = kBatchHeaderBytes + 4;
 inline constexpr size_t kPlaceBytes = 16;
 inline constexpr size_t kStubBytes = kPlaceOffset + kPlaceBytes + 4;
 
-// When compaction frees a segment, it must move the damaged batches too. Their headers may be damaged as well, so each
-// copy gets a new header from WriteLostHeader. Such a batch is called "lost", and has this value as its timestamp.
+// Before journal compaction frees a segment, it copies the batches that are still needed, even damaged ones. The header
+// of a damaged batch may be damaged too, so the copy gets a new header from WriteLostHeader. Such a copy is called a
+// "lost" batch, and is recognized by this timestamp.
 inline constexpr uint64_t kLostTime = UINT64_MAX;
 
 struct BatchHeader {
@@ -55,8 +56,8 @@ struct BatchHeader {
   uint64_t bytes() const { return kBatchHeaderBytes + uint64_t{content_bytes}; }
   uint64_t last_index() const { return first_index + count - 1; }
   bool lost() const { return timestamp_millis == kLostTime; }
-  // Returns the checksum that the content had when this header was written. The content of a lost batch was already
-  // damaged by then, and its `content_crc` is that checksum with all bits inverted, so that it never matches.
+  // Returns the checksum that the content had when this header was written. For a lost batch, that is the checksum of
+  // the damaged content. WriteLostHeader stores it with all bits inverted, so that the batch fails every check.
   uint32_t written_crc() const { return lost() ? ~content_crc : content_crc; }
   // Returns the checksum of the original, undamaged content, or nothing if the batch is lost.
   std::optional<uint32_t> known_content_crc() const { return lost() ? std::nullopt : std::optional(content_crc); }

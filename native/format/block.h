@@ -57,9 +57,9 @@ struct BlockHeader {
   uint32_t record_count = 0;
   uint32_t content_crc = 0;
   uint32_t previous_crc = 0;  // Header checksum of the previous block; 0 for the first block of a journal.
-  // The number of sectors in this block whose new content happens to equal the file's old content. Recovery takes a
-  // sector with the old content as a sign that a crash interrupted the write, but only if it finds more such sectors
-  // than this number.
+  // The number of sectors in this block whose new content happens to equal the file's old content. They look like
+  // sectors that a crash left unwritten. So recovery takes unwritten-looking sectors as a sign of an interrupted write
+  // only if there are more of them than this number.
   uint32_t same_sectors = 0;
   uint32_t header_crc = 0;
 };

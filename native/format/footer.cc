@@ -13,9 +13,9 @@ namespace {
 // Maximum size in bytes of the footer entry that lists a batch. It has one byte for type and kind, and then six
 // varints: sublog, term and first index (up to 8 bytes each), and count, offset and length (up to 5 bytes each).
 constexpr size_t kMaxBatchEntryBytes = 1 + 3 * 8 + 3 * 5;
-// A footer is written as one or more records, each in its own block. The payload of such a record has two parts, whose
-// maximum sizes follow. The prefix is the number of the segment's base records, or 0 in all but the first footer
-// record. The chunk is the share of the footer's entries that goes into this record.
+// A footer is written as one or more journal records, each in its own block. The payload of each is a prefix followed
+// by a chunk of the footer's entries. In the first record, the prefix says how many base records the segment has. In
+// the others, it is 0.
 constexpr size_t kMaxPrefixBytes = kMaxVarintBytes;
 constexpr size_t kMaxChunkBytes = kMaxFooterBlockBytes - kMaxAlignment - kMaxPrefixBytes;
 // The first byte of a footer entry holds the record type in its low 4 bits and the kind of batch in its high 4 bits.

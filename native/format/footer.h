@@ -63,8 +63,8 @@ class FooterReader {
   // the segment's first record.
   FooterReader(uint32_t begin, uint32_t end, uint64_t first_ordinal)
       : begin_(begin), end_(end), next_ordinal_(first_ordinal) {}
-  // Decodes the payload of one footer record, and calls `visit` for each entry. A large footer consists of several
-  // records, which must be passed in order. Returns CORRUPT if the payload is invalid.
+  // Decodes the payload of one footer record, and calls `visit` for each entry. If the footer consists of several
+  // footer records, pass them in order. Returns CORRUPT if the payload is invalid.
   Status Read(std::span<const uint8_t> payload, const std::function<Status(const FooterEntry&)>& visit);
 
   uint64_t next_ordinal() const { return next_ordinal_; }

@@ -1,5 +1,6 @@
-// Turns a free segment file into the journal's next segment. A file that was a segment before gets a table with a
-// checksum of each old sector, by which recovery recognizes sectors that were never overwritten (free_segment.h).
+// Turns a free segment file into the journal's next segment (free_segment.h). A former segment still has its old
+// content, so it gets a table with a checksum of each old sector. With this table, recovery recognizes the sectors that
+// were never overwritten.
 #include "format/free_segment.h"
 
 #include <algorithm>
@@ -15,8 +16,8 @@ constexpr char kFreeSegmentPrefix[] = "spare-";
 constexpr char kFreeSegmentSuffix[] = ".seg";
 constexpr size_t kReadChunkBytes = 256 << 10;
 
-// Fills `table` with a checksum for each sector of the file, by loading the checksums that the journal stored in the
-// file during its previous use as a segment (sector_sums.h). Returns false if the stored checksums are missing or
+// Fills `table` with a checksum for each sector of a former segment, without reading the whole file. The journal stored
+// these checksums in the file when it finished that segment (sector_sums.h). Returns false if they are missing or
 // unusable. `next` is the header that the file is about to get.
 bool FillFromSums(File& file, uint64_t free_segment, const SegmentHeader& next, uint8_t* table) {
   Identity identity;
@@ -64,9 +65,9 @@ Status Recycle(File& file, uint64_t free_segment, SegmentHeader* header, PriorCo
   return status.ok() ? file.Sync() : status;
 }
 
-// Prepares a file that has never been a segment. Recovery recognizes its unwritten sectors by their zeros, so
-// everything after the headers must read as zeros. If the file system reports that range as a hole, it already does,
-// and only the headers are written. Otherwise the range is filled with zeros.
+// Prepares a file that has never been a segment. Recovery recognizes unwritten sectors by their zeros, so everything
+// after the headers must read as zeros. Writes the headers and the zeros. The zeros are skipped if the file system
+// reports the whole range as a hole, because a hole already reads as zeros.
 Status UseNew(File& file, const SegmentHeader& header, const std::atomic<bool>* abandon) {
   const uint64_t front = RoundUp(2 * kSegmentHeaderBytes, header.alignment);
   const Hole hole = file.NextHole(front);

@@ -134,8 +134,8 @@ Result<ReadSegmentHeader> LoadSegmentHeader(File& file, uint64_t number, const I
 Result<PriorContent> LoadPriorContent(File& file, const SegmentHeader& header) {
   if (!header.used_before) return PriorContent();
   const uint64_t table_bytes = PriorTableBytes(header.segment_bytes);
-  // The table of prior content has checksums of what the file held before it was reused. It follows the two copies of
-  // the header. Read from offset 0 anyway, because direct I/O must start at a multiple of the device's block size.
+  // The table of prior content, which has a checksum of each old sector, lies after the two copies of the header.
+  // Read from offset 0 anyway, because direct I/O must start at a multiple of the device's block size.
   AlignedBuffer bytes(2 * kSegmentHeaderBytes + table_bytes, kMaxAlignment);
   const uint64_t count = std::min<uint64_t>(bytes.size(), header.segment_bytes);
   if (Status status = ReadFully(file, bytes.data(), count, 0); !status.ok()) return status;
@@ -177,8 +177,8 @@ Status PrepareSegment(FileSystem& files, const std::string& directory, const Seg
   const std::string temporary = JoinPath(directory, kPrepareName);
   Result<std::unique_ptr<File>> file = EnsureSpace(files, temporary, header.segment_bytes, direct);
   if (!file.ok()) return file.status();
-  // Fill the whole file with zeros now, while no append is waiting for it. Appends then overwrite existing data, so the
-  // file system does not need a second flush for its own metadata.
+  // Fill the whole file with zeros now, while no append is waiting for it. An append then only overwrites data and
+  // changes no metadata of the file system, which would cost a second flush.
   Status status = FillSegment(*file.value(), header, header.segment_bytes, nullptr);
   if (status.ok()) status = files.Rename(temporary, JoinPath(directory, SegmentName(header.number)));
   if (status.ok()) status = files.SyncDirectory(directory);

@@ -33,10 +33,10 @@ inline constexpr uint64_t kMaxSegmentBytes = 1 << 30;
 inline constexpr uint64_t kMinSegmentBytes = kMaxAlignment;
 // An embedded log starts with small segments, so that a new log takes less than 1 MiB. This is the size of the first.
 inline constexpr uint64_t kSmallSegmentBytes = 896 << 10;
-// Size of the segment after a small first segment. Each later segment doubles in size, up to the full size.
-//
-// The second segment must have room for the largest batch. It also needs room for its base records (base_record.h):
-// one for each sublog, even if the first segment has created as many sublogs as it could hold.
+// Size of the segment that follows a small first segment. After it, the size doubles with each segment, up to the full
+// size. The second segment must have room for both of these:
+//   - the largest batch;
+//   - one base record (base_record.h) for each sublog that the first segment can have created.
 inline constexpr uint64_t kSecondSegmentBytes = 8 << 20;
 
 // The name under which a file is written before it is renamed to its final name.
@@ -97,7 +97,8 @@ Result<PriorContent> LoadPriorContent(File& file, const SegmentHeader& header);
 
 // Creates or replaces a file and reserves its disk space. If the disk is full, removes the file and returns NO_SPACE.
 Result<std::unique_ptr<File>> EnsureSpace(FileSystem& files, const std::string& path, uint64_t bytes, bool direct);
-// Writes a new segment's headers, and zeros up to `end`, and syncs. Stops with CLOSED if `*abandon` becomes true.
+// Writes a new segment's headers, fills the file with zeros up to offset `end`, and syncs it. Stops with CLOSED if
+// `*abandon` becomes true.
 Status FillSegment(File& file, const SegmentHeader& header, uint64_t end, const std::atomic<bool>* abandon);
 // Creates the first segment of a directory. Returns NO_SPACE if the disk is full; the call may be repeated.
 Status PrepareSegment(FileSystem& files, const std::string& directory, const SegmentHeader& header, bool direct);

@@ -1,5 +1,5 @@
 // Fuzzes the decoder of batches, which receives its bytes from the leader. Random input almost never has valid
-// checksums. So if the first byte is odd, the checksums are corrected, and the fuzzer reaches the checks behind them.
+// checksums. So if the first input byte is odd, this target corrects them, to reach the decoder's later checks.
 #include "format/batch.h"
 #include "fuzz/fuzz.h"
 

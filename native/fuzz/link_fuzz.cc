@@ -1,8 +1,10 @@
 // Fuzzes what a scribe does with bytes from the network. The bytes are split into WebSocket messages, and each message
 // is offered to the fast path, which stores the leader's appends without involving the core (link/fast_path.h).
 //
-// The first byte of the input selects the setup. If bit 0 is set, frames are masked. If bit 1 is set, the messages get
-// correct checksums. The other bits give the size of the pieces in which the bytes arrive.
+// The first byte of the input selects the setup:
+// - Bit 0: the reader expects masked WebSocket frames.
+// - Bit 1: the checksums in each message are corrected before the fast path sees the message.
+// - Bits 2 to 7: the size of the pieces in which the remaining input arrives, minus 1.
 #include <tuple>
 
 #include "format/batch.h"

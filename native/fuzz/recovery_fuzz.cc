@@ -86,8 +86,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (!journal.ok()) {
     REQUIRE(!inspection.verdict.ok());
   } else {
-    // The inspection reads every block, but Open() may read only the footer of a full segment, and so miss damage in
-    // its blocks. `footers` counts the segments read in this way. If there are none, the inspection must accept too.
+    // Open() has accepted the directory, so the inspection must accept it too, with one exception. Of a full segment,
+    // Open() may read only the footer, and miss damage that the inspection finds. `footers` counts such segments.
     REQUIRE(inspection.verdict.ok() || journal.value()->report().footers > 0);
     (void)Describe(*journal.value());
   }

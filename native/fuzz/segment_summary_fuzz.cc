@@ -1,5 +1,5 @@
 // Fuzzes the decoders of the three structures that summarize a segment: footer, base records and trailer. The first
-// byte of the input selects the decoder. For a trailer, it also decides whether the checksum is corrected first.
+// byte of the input selects the decoder. Half of the trailers get a correct checksum, so that they reach later checks.
 #include "format/base_record.h"
 #include "format/footer.h"
 #include "format/trailer.h"

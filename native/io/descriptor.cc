@@ -33,8 +33,8 @@ void DescriptorReserve::RemoveUser() {
 }
 
 void DescriptorReserve::Fill() {
-  // Hold descriptor numbers with duplicates of an eventfd. Duplicates of a real file would do that too, but they would
-  // keep the file's disk from being unmounted.
+  // The reserve consists of duplicates of an eventfd, each of which occupies one descriptor number. Duplicates of a
+  // real file would keep that file's disk from being unmounted.
   if (source_ < 0) source_ = eventfd(0, EFD_CLOEXEC);
   while (source_ >= 0 && kept_.size() < kKept) {
     const int copy = fcntl(source_, F_DUPFD_CLOEXEC, 0);

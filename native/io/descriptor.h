@@ -1,7 +1,7 @@
 // File descriptors, and a small reserve of them, which keeps a journal working while the rest of the program has too
-// many files open. If a file cannot be opened (EMFILE or ENFILE), one reserved descriptor is closed, and the open is
-// tried again. The second attempt can also fail, because another thread may take the freed descriptor first. The
-// journal then treats the error as a temporary shortage, and retries later (write/space.h).
+// many files open. If a file cannot be opened (EMFILE or ENFILE), reserved descriptors are closed one by one until the
+// open succeeds. The open can still fail, because other threads may take the freed descriptors first. The journal then
+// treats the error as a temporary shortage, and retries later (write/space.h).
 #ifndef SCRIPTORIUM_DESCRIPTOR_H_
 #define SCRIPTORIUM_DESCRIPTOR_H_
 
@@ -21,13 +21,14 @@ class DescriptorReserve {
  public:
   static DescriptorReserve& Instance();
 
-  // The reserve exists only while it has users. AddUser() fills it, and the last RemoveUser() closes its descriptors.
+  // The reserve exists only while it has users, one for each locked directory. AddUser() fills the reserve, and the
+  // last RemoveUser() closes its descriptors.
   void AddUser();
   void RemoveUser();
   // Closes one reserved file descriptor, so that another file can be opened. Returns false if the reserve is empty.
   bool Spend();
-  // Closes the file with the descriptor `number`. If the reserve is not full, the reserve keeps that descriptor. Both
-  // happen in one step, so that no other thread can take the descriptor in between.
+  // Closes the descriptor `number`. If the reserve is not full, it takes over that number atomically, so that no other
+  // thread can get the number first.
   void Close(int number);
   // Fills the reserve again, as far as possible. Call this after a file was closed by other means than Close().
   void Refill();
@@ -35,7 +36,8 @@ class DescriptorReserve {
  private:
   void Fill();
 
-  // A journal needs at most four new descriptors at a time: two for the next segment, a directory, and a file to read.
+  // A journal needs at most four new descriptors at a time: two for the next segment, one for a directory, and one for
+  // a file to read.
   static constexpr size_t kKept = 4;
 
   std::mutex mutex_;

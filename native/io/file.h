@@ -103,7 +103,7 @@ class FileSystem {
   virtual uint64_t NowMillis() = 0;
 };
 
-// Implements FileSystem::Describe for Linux. Probes the volume through the file LOCK in `directory`, which must exist.
+// Implements FileSystem::Describe for Linux. `directory` must contain the file LOCK, which is used to probe the volume.
 Result<Volume> DescribeVolume(const std::string& directory);
 // Returns a queue whose Submit() blocks until the write is durable. `mode` must be kDataSync or kSync.
 std::unique_ptr<WriteQueue> BlockingWriteQueue(WriteMode mode);

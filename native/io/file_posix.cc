@@ -110,7 +110,7 @@ class PosixFile final : public File {
 class PosixFileSystemImplementation final : public FileSystem {
  public:
   PosixFileSystemImplementation() = default;
-  // Resolves all paths under `path` relative to `directory`, which is an open descriptor of that directory.
+  // `directory` is an open descriptor of the directory `path`. Files under `path` are reached through that descriptor.
   PosixFileSystemImplementation(int directory, std::string path) : directory_(directory), path_(std::move(path)) {}
 
   Result<std::unique_ptr<File>> Open(const std::string& path, OpenMode mode, bool direct) override {
@@ -130,8 +130,8 @@ class PosixFileSystemImplementation final : public FileSystem {
     if (fstat(descriptor.number(), &info) != 0) return FromErrno(errno, "stat", path);
     if (!S_ISREG(info.st_mode)) return NotAFile(path);
     // A direct write can still be in flight after this process has been killed. To make such a write detectable, take a
-    // shared lock on each file that is opened for direct writes. Even if the process dies, Linux releases the lock only
-    // when its writes have finished. The next process that opens the journal tests for the lock with BeingWritten().
+    // shared lock on each file that is opened for direct writes. Linux keeps a dead process's lock until the writes in
+    // flight have finished. The next process that opens the journal tests for the lock with BeingWritten().
     while (direct && mode != OpenMode::kRead && flock(descriptor.number(), LOCK_SH) != 0) {
       if (errno != EINTR) return FromErrno(errno, "lock", path);
     }

@@ -2,8 +2,8 @@
 // the file system overwrites a file in place. With copy-on-write, every write needs new space. These functions avoid
 // copy-on-write where they can:
 //   - XFS copies only the disk blocks that a file shares with another file (a reflink). The sharing can be undone.
-//   - btrfs always copies, and writes about thirty extra pages for each durable page. Copy-on-write can be turned off
-//     for a file, but only while the file is empty.
+//   - btrfs always copies, and writes about thirty extra pages for each page that is synced. Copy-on-write can be
+//     turned off for a file, but only while the file is empty.
 //
 // One exception: on a btrfs that stores data redundantly (mirrors or parity), copy-on-write stays on. Turning it off
 // would also turn off the checksums, which btrfs needs to find the valid copy of the data after a power cut.
@@ -21,7 +21,7 @@ void AskForWritesInPlace(int descriptor);
 // Returns 0 on success, or else an errno:
 //   - ENOSPC: the disk is full.
 //   - EOPNOTSUPP: btrfs uses copy-on-write for this file, and it is too late to turn that off. The caller should
-//     replace the file with a new one, for which it can be turned off.
+//     replace the file with a new one, and call AskForWritesInPlace while the new file is still empty.
 int KeepInPlace(int descriptor, uint64_t bytes);
 
 }  // namespace scriptorium

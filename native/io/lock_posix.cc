@@ -55,8 +55,8 @@ class PosixLock final : public LockedDirectory {
     // Some file systems cannot lock directories. That is not an error: the journal then relies on the file LOCK alone.
     if (errno != EWOULDBLOCK) return Status();
     const Descriptor file = OpenDescriptor(directory_.number(), name_, O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
-    // The directory is locked already, and the error should say by whom. The file LOCK holds the id of the process that
-    // last locked that file. The id may be stale, so use it only if the file is still locked.
+    // The directory is locked already, and the error should say by whom. The file LOCK contains the id of the process
+    // that last locked it. That process may be gone, so use the id only if the file is still locked.
     const bool is_file_locked = file.number() >= 0 && flock(file.number(), LOCK_SH | LOCK_NB) != 0;
     return LockedBy(FilePath(), is_file_locked ? OwnerIn(file) : "another process");
   }

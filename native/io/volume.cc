@@ -65,11 +65,11 @@ std::string FileSystemOf(const std::string& path) {
 
 bool IsMemory(const std::string& file_system) { return file_system == "tmpfs" || file_system == "ramfs"; }
 
-// Returns the alignment that direct I/O needs in `directory`, by calling DirectAlignment() on `tiny_file`, a small open
-// file in that directory.
+// Returns the alignment that direct I/O needs in `directory`: 0 if direct I/O is not supported, and nullopt if the
+// kernel does not say. `tiny_file` is a small open file in that directory.
 //
-// With the feature `inline_data`, ext4 stores a tiny file in its inode, and reports that this file does not support
-// direct I/O, although other files do. In that case the query is repeated on an empty, unnamed temporary file.
+// With the feature `inline_data`, ext4 stores a tiny file in its inode. Such a file does not support direct I/O,
+// although other files do. In that case, this function asks about an empty temporary file instead.
 std::optional<uint32_t> DirectAlignmentIn(const std::string& directory, int tiny_file) {
   const std::optional<uint32_t> alignment = DirectAlignment(tiny_file);
   int flags = 0;

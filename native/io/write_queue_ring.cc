@@ -37,10 +37,9 @@ bool HasFreeDescriptor() {
   return descriptor >= 0 && close(descriptor) == 0;
 }
 
-// Returns the error for a ring that could not be set up. FromErrno() reports a lack of file descriptors or of memory as
-// RESOURCE_EXHAUSTED, after which callers retry. That code is kept only if the process is out of file descriptors.
-// A lack of memory becomes a plain I/O error, because a retry may never succeed: some kernels count a ring against the
-// user's limit of locked memory, which other programs may use up.
+// Returns the error for a ring that could not be set up. The code is RESOURCE_EXHAUSTED, which makes callers retry,
+// only if the process is out of file descriptors. A lack of memory is reported as IO_ERROR, because a retry may never
+// succeed: some kernels count a ring against the user's limit of locked memory, which other programs may have used up.
 Status SetupError(int error, const char* operation) {
   const Status status =
       FromErrno(error, operation, error == ENOMEM ? "io_uring (in locked memory, see `ulimit -l`)" : "io_uring");

@@ -101,8 +101,8 @@ Status Journal::Begin(const OpenOptions& options, uint32_t segment, bool is_smal
     if (Status status = scrubber_.Start(options.scrub_bytes_per_second); !status.ok()) return status;
   }
   // Write a block now, without waiting for the first append, in two cases:
-  // - The recovered blocks are not followed by a seal (see NothingToSeal()), so nothing on disk shows that the last
-  //   ones are durable. The new block's header will show this, so that a later recovery cannot drop them as torn.
+  // - The recovered blocks do not end with a seal, so nothing on disk shows that the last of them are durable. The
+  //   new block's header shows it, and so keeps a later recovery from dropping those blocks as torn.
   // - The first segment is small. If the first record is too large for it, the journal must finish that segment and
   //   move on to the next one, and only a segment that has a block can be finished.
   if ((!NothingToSeal() || is_small) && segments_->Exists(segment)) {
@@ -138,8 +138,8 @@ Journal::Journal(FileSystem& files, const OpenOptions& options, Identity identit
       superblock_sequence_(recovered.superblock_sequence),
       segments_with_base_(recovered.based.begin(), recovered.based.end()),
       released_(recovered.released) {
-  // With DrivenBy::kCaller, the journal's user calls Drive() to submit blocks and handle completed writes. The user
-  // needs a file descriptor that signals those writes. If the queue has none, the journal's own thread does this work.
+  // With DrivenBy::kCaller, the journal's user calls Drive() to submit blocks and handle completed writes. That needs
+  // a file descriptor that signals completed writes. If the queue has none, fall back to the journal's own thread.
   if (driven_by_ == DrivenBy::kCaller && queue.queue->event_descriptor() < 0) driven_by_ = DrivenBy::kThread;
   if (driven_by_ == DrivenBy::kThread) blocks_in_flight_ = 1;
   segments_ = std::make_unique<SegmentStore>(

@@ -7,8 +7,10 @@
 // record is durable once the journal has reported that number, or a higher one, to its JournalListener. Reads return
 // only durable bytes with a valid checksum.
 //
-// Journal combines three parts. Recovery (recovery/recovery.h) reads the directory when it is opened. The index
-// (index/log_index.h) knows where each batch is. Group commit (write/group_commit.h) writes. The files in this folder:
+// Journal combines three parts: recovery (recovery/recovery.h) reads the directory in Open(), the index
+// (index/log_index.h) knows where each batch is, and group commit (write/group_commit.h) writes the blocks.
+//
+// The files in this folder:
 //   journal.cc          opens, appends and closes
 //   journal_create.cc   formats a new directory
 //   journal_apply.cc    makes several changes atomically
@@ -68,8 +70,8 @@ struct OpenOptions {
   size_t window_bytes = 8 << 20;        // Maximum size in bytes of the recent blocks that stay in memory for reads.
   uint32_t max_free_segments = 6;       // Maximum number of unneeded segment files to keep for reuse.
   uint64_t scrub_bytes_per_second = 0;  // Read rate of the background scrubber, which looks for damage; 0 disables it.
-  // Which thread submits blocks (write/group_commit.h). With kCaller, the journal's user waits on event_descriptor()
-  // for completed writes. If the write mode has no such descriptor, the journal uses kThread instead.
+  // Which thread submits block writes (write/group_commit.h). With kCaller, the journal's user waits on
+  // event_descriptor() and calls Drive(). If the write mode has no such descriptor, kCaller falls back to kThread.
   DrivenBy driven_by = DrivenBy::kThread;
 };
 
@@ -130,9 +132,9 @@ class Journal {
   // Like FinishAndAppend(), but for batches that already have checksums, which it verifies. Appends nothing unless
   // there is room for the batches plus `headroom_bytes`.
   Result<uint64_t> AppendAll(std::span<const uint8_t> batches, size_t headroom_bytes);
-  // Checks for space before an append. Returns OK if there is room for `batches` batches with a total size of `bytes`.
-  // The next append of this size then succeeds even if the disk becomes full. If `batches` is 0, checks instead that
-  // there is room for a few small records, such as votes and truncations.
+  // Checks for space before an append. `batches` is the number of batches, and `bytes` is their total size. After OK,
+  // the next append of this size succeeds even if the disk becomes full. With `batches` = 0, checks that there is room
+  // for a few small records, such as votes and truncations.
   Status Admit(size_t batches, size_t bytes);
   // Stores the term and vote of a sublog.
   Result<uint64_t> SaveHardState(uint64_t sublog, const HardState& state);
@@ -168,9 +170,9 @@ class Journal {
 
   // Deletes, in the background, the segment files that are kept for reuse. Call this when other data needs their space.
   void GiveUpFreeSegments() { segments_->GiveUpFreeSegments(); }
-  // Makes compaction free more space. Compaction copies the batches that are still needed out of old segments. Normally
-  // it does so only if it frees more than four times as many bytes as it copies. For the segments that are already full
-  // at this call, it is enough that it frees more than it copies.
+  // Makes compaction more eager for the segments that are full now. Compaction frees old segments by copying out the
+  // batches that are still needed. Normally it must free more than 4 bytes for each byte that it copies. This call
+  // lowers that ratio to 1.
   void Reclaim();
 
   // Checks the next few batches for damage (see Scrubber::Step()). Call this only if no scrubber thread runs.
@@ -188,8 +190,8 @@ class Journal {
   // Changes OpenOptions::max_block_bytes and OpenOptions::blocks_in_flight for future blocks. `blocks_in_flight` must
   // be from 1 to kMaxBlocksInFlight. This method must not run concurrently with stats(), so call both from one thread.
   void LimitBlocks(size_t max_block_bytes, uint32_t blocks_in_flight);
-  // Starts block writes and handles completed ones. Call this unless `driven_by` is kThread. Returns false if there was
-  // nothing to do. GroupCommit::Drive() explains the parameters.
+  // Starts block writes and handles completed ones. The journal's user must call this, unless `driven_by` is kThread.
+  // Returns false if there was nothing to do. GroupCommit::Drive() explains the parameters.
   bool Drive(bool wait, bool is_idle = false);
   // Returns a descriptor that is readable when the caller must call Drive(), or -1 if there is none.
   int event_descriptor() const { return driven_by_ == DrivenBy::kCaller ? commit_->event_descriptor() : -1; }
@@ -204,7 +206,7 @@ class Journal {
   // Returns NO_SPACE with the cause while appended records wait for disk space.
   Status blocked_on_space() const { return commit_->blocked_on_space(); }
   JournalStats stats() const;
-  // Returns how long the last block took to become durable. Faster than stats(), for use in each acknowledgement.
+  // Returns how long the last block took to become durable. Faster than reading the same value from stats().
   uint64_t last_durable_micros() const { return counters_.last_durable_micros.load(std::memory_order_relaxed); }
 
  private:
@@ -268,8 +270,8 @@ class Journal {
   std::mutex admission_mutex_;
   mutable std::mutex mutex_;  // Guards index_. Held during each append, so that index_ gets the records in disk order.
   LogIndex index_;
-  // The sequence number of the last block that the superblock records as durable. It counts blocks, whereas a write
-  // sequence number counts records.
+  // The sequence number of the last block that the superblock names as durable. Blocks have their own numbering: this
+  // is not a write sequence number.
   std::optional<uint64_t> superblock_sequence_;
   // Segments that begin with the state of all sublogs. Recovery can start in these.
   std::set<uint64_t> segments_with_base_;

@@ -7,8 +7,8 @@
 namespace scriptorium {
 namespace {
 
-// Refuses changes that could depend on each other. They must be independent, because Apply() validates each change
-// against the state from before the call, in which none of the other changes has been made.
+// Refuses changes that could depend on each other, because Apply() validates them all against the state from before
+// the call.
 Status CheckIndependent(std::span<const Change> changes) {
   std::set<uint64_t> sublogs;
   int batches = 0;

@@ -1,7 +1,10 @@
 // Implements journal compaction, which frees disk space in the background. Segment files are deleted oldest first, so
-// one old batch that is still needed (a live batch) keeps all later segments on disk. Compaction copies such batches,
-// even damaged ones, to the end of the journal. The old copy stays in use until the new copy is durable. Compaction
-// starts only if it will free more space than its copies take, so it cannot go on forever.
+// one old batch that is still needed (a live batch) keeps all later segments on disk. Compaction moves live batches,
+// even damaged ones, to the end of the journal. A move has two stages:
+// 1. Append a copy of the batch.
+// 2. Once the copy is durable, "settle" the move: point the journal's in-memory index of batches to the copy.
+//
+// Compaction starts only if it will free more space than its copies take, so it cannot go on forever.
 //
 // On a full disk, no new segment can be created. Compaction then copies only the batches of the oldest segment, and
 // only if they fit into the newest segment.
@@ -20,9 +23,8 @@ constexpr size_t kMaxMovedBytes = 1 << 20;
 constexpr int64_t kWorthWhile = 4;
 // Maximum length of the list of batches that compaction will move. The limit keeps the list at a few megabytes.
 constexpr size_t kMaxLiveBatches = 1 << 16;
-// Compaction releases the journal's mutex regularly, so that appends can run. While it holds the mutex, it either scans
-// at most kMaxScanned batches, or settles at most kMaxSettled moves. To settle a move is to point the index to the
-// batch's new copy.
+// Compaction releases the journal's mutex regularly, so that appends can run. Each time it holds the mutex, it scans at
+// most kMaxScanned batches, or settles at most kMaxSettled moves.
 constexpr size_t kMaxScanned = 1 << 15;
 constexpr size_t kMaxSettled = 1 << 10;
 // How long compaction sleeps between two parts of a scan, so that waiting threads get the mutex.
@@ -89,9 +91,11 @@ bool Journal::SettleMoves() {
   return settled > 0;
 }
 
-// Chooses how far to compact, and returns the number of the last segment to empty. The choice maximizes the gain: the
-// bytes freed, minus kWorthWhile times the bytes copied. For segments that were already full when Reclaim() was called,
-// the factor is 1 instead of kWorthWhile. Returns 0 if no choice has a positive gain. The caller must hold the mutex.
+// Chooses how far to compact. Returns the number of the last segment to empty, or 0 if compaction is not worthwhile.
+// The caller must hold the mutex.
+//
+// The choice maximizes the gain, `bytes freed - factor * bytes copied`, which must be positive. The factor is
+// kWorthWhile, but only 1 if the last segment to empty was already full when Reclaim() was called.
 uint32_t Journal::FindWorthwhile() const {
   const auto& live = index_.use().live_bytes();
   const uint32_t newest = commit_->durable_end().segment;
@@ -107,8 +111,8 @@ uint32_t Journal::FindWorthwhile() const {
   for (auto at = live.begin(); at != live.end() && at->first < newest;) {
     const uint32_t segment = at->first;
     wanted += static_cast<int64_t>(at->second);
-    // `next` is the next segment that must stay: it has live batches, or is the newest. Emptying all segments up to
-    // `segment` frees all segments before `next`. `freed` leaves out the last of those, so it errs on the low side.
+    // Emptying all segments up to `segment` frees all segments before `next`, which is the next segment with live
+    // batches, or else the newest segment. `freed` does not count segment `next - 1`, so it errs on the low side.
     const uint32_t next = ++at == live.end() ? newest : std::min(at->first, newest);
     for (; counted + 1 < next; ++counted) freed += static_cast<int64_t>(segments_->SizeOf(counted)) - base_bytes;
     const int64_t gain = freed - (segment < reclaim_below_ ? 1 : kWorthWhile) * wanted;

@@ -46,12 +46,12 @@ Status Journal::PlanAgain(ReadPlan* plan) const {
   std::lock_guard lock(mutex_);
   for (ReadPlan::Piece& piece : plan->pieces) {
     const Sublog& log = index_.Find(piece.sublog);
-    // An index of the batch to look it up by. Its first entries may have been dropped from the start of the log.
+    // Look the batch up by its first entry that is still in the log. Log compaction may have dropped earlier ones.
     const uint64_t inside = std::max(piece.first_index, log.log_start().index + 1);
     const BatchEntry* entry = inside > log.tail().index ? nullptr : &log.batches()[log.Find(inside)];
-    // After a truncation, a new batch may have the same first index and size as the planned one. Only durable batches
-    // are planned, so a batch that is not durable must be such a new one. It must not be read: its place on disk may
-    // still hold old bytes, which would be mistaken for damage.
+    // A truncation may have replaced the planned batch with a new one that has the same first index and size. A plan
+    // lists only durable batches, so an `entry` that is not durable is such a replacement. Do not read it: its place on
+    // disk may still hold old bytes, which would be mistaken for damage.
     if (entry == nullptr || entry->first_index != piece.first_index || entry->bytes != piece.bytes || entry->hole() ||
         Position{entry->segment, entry->offset} >= durable_end) {
       return Status(Code::kRangeGone, "index " + std::to_string(piece.first_index) + " is gone");
@@ -141,8 +141,8 @@ Status Journal::ReadStubAlone(const ReadPlan::Piece& piece, uint8_t* to) {
 }
 
 // Reads what is left of a damaged batch, so that compaction can move it to another segment. The stored header may be
-// damaged too, so the copy in `to` gets a new header. That header is built from the journal's in-memory index, and
-// marks the batch as lost.
+// damaged too, so the copy in `to` gets a new header, built from the journal's in-memory index. The new header says
+// that the batch's content is lost.
 Status Journal::ReadDamaged(const ReadPlan::Piece& piece, uint8_t* to) {
   if (Result<PieceRead> read = ReadPiece(piece, to); !read.ok()) return read.status();
   const std::span<uint8_t> remains(to, piece.bytes);

@@ -1,7 +1,9 @@
-// Deletes old segments that no sublog needs, in two steps. First the journal appends a release record, which names the
-// oldest segment to keep. Recovery will start in that segment, so it must begin with base records, which repeat the
-// state of all sublogs. Then, once the release record and all records before it are durable, the older segments are
-// deleted.
+// Deletes old segments that no sublog needs, in two steps:
+// 1. The journal appends a release record, which names the oldest segment to keep.
+// 2. Once the release record and all records before it are durable, the older segments are deleted.
+//
+// Recovery starts in the oldest segment that is kept. So that segment must begin with base records, which repeat the
+// state of all sublogs.
 #include "base/assert.h"
 #include "journal/journal.h"
 

@@ -12,8 +12,8 @@ Result<std::shared_ptr<JournalView>> JournalView::Open(FileSystem& files, const 
   if (!loaded.ok()) return loaded.status();
   if (Status status = CheckIdentity(loaded.value().identity, expected, directory); !status.ok()) return status;
   std::shared_ptr<JournalView> view(new JournalView(files, directory, loaded.value().identity));
-  // Describe() finds out whether direct I/O works by trying it on the file LOCK, and fails if that file is missing.
-  // Without LOCK no process is writing, so the view can ignore that failure and read through the page cache.
+  // Describe() tests direct I/O on the file LOCK, and fails if that file is missing. Without LOCK no process is
+  // writing, so the view can read through the page cache. Only a shortage, such as of file descriptors, is an error.
   const Result<Volume> volume = files.Describe(directory);
   if (volume.status().is_short()) return volume.status();
   view->options_.direct = volume.ok() && volume.value().direct;

@@ -19,8 +19,8 @@ Result<ReadPlan> PlanFrom(const LogIndex& index, Position durable_end, uint64_t 
     return Status(Code::kRangeGone, "index " + std::to_string(from_index) + " is gone: the log starts after index " +
                                         std::to_string(log.log_start().index));
   }
-  // A stub (see ReadPlan::Piece) is tiny, but reading it takes one disk request. So each stub counts as this many bytes
-  // toward `max_bytes`.
+  // With `as_stubs`, only the first bytes of a bulk batch are read, its stub. A stub is tiny, but reading it still
+  // takes a disk request. So each stub counts as this many bytes toward `max_bytes`.
   constexpr size_t kStubCostBytes = 16 << 10;
   size_t cost_bytes = 0;
   ReadPlan plan;

@@ -59,12 +59,12 @@ size_t Scrubber::Step() {
     bytes_.resize(read.bytes);
     const uint64_t known = counters_.damaged;
     if (journal_.Read(read, bytes_.data()).ok()) {
-      // The read has verified the last batch, so that batch's header can be trusted for the next index.
+      // Go on after the last batch that was read. The read has verified that batch, so its header can be trusted.
       const size_t last = read.pieces.back().bytes;
       index_ = ParseBatchHeader(std::span(bytes_).last(last)).value().last_index() + 1;
     } else if (counters_.damaged == known) {
-      // The read failed without finding new damage, so skip the remainder of this sublog until the next pass. (New
-      // damage needs no handling here: the read marks the damaged batch, and FindNext skips marked batches.)
+      // The read failed without finding new damage. Skip the rest of this sublog until the next pass.
+      // A read that does find new damage needs no handling: it marks the batch, and FindNext() skips marked batches.
       NextSublog();
     }
     counters_.scrubbed_bytes += read.bytes;
@@ -107,8 +107,8 @@ void Scrubber::Run() {
       continue;
     }
     // Pause so that reading stays within the configured rate. If the journal wrote a block during the pause, pause
-    // again to leave the disk to the appends. There are at most kMaxYields such extra pauses. The length of the first
-    // pause depends only on the bytes of the batches, while the extra pauses also count the gaps between the batches.
+    // again to leave the disk to the appends, up to kMaxYields times. These extra pauses may be longer than the first,
+    // because `disk_bytes_` includes the gaps between the batches and `bytes` does not.
     for (int yields = 0; yields <= kMaxYields; ++yields) {
       const uint64_t blocks = counters_.blocks;
       const size_t paid_for = yields == 0 ? bytes : disk_bytes_;

@@ -44,7 +44,7 @@ class ByteQueue {
     SCRIPTORIUM_ASSERT(count <= size(), "only queued bytes are dropped");
     begin_ += count;
     if (!empty()) return;
-    // A burst may have enlarged the memory. Free it once the queue drains after using less than 1/64 of it.
+    // A burst may have enlarged the memory. Free it if less than 1/64 of it was used since the queue was last empty.
     if (capacity_ > first_capacity_ && end_ < capacity_ / 64) {
       memory_.reset();
       capacity_ = 0;

@@ -110,9 +110,9 @@ bool FastPath::IsContinuation(std::span<const uint8_t> frame) const {
   if (number_at(layout::kTerm) != state_.term) return false;
   if (!std::equal(state_.incarnation.begin(), state_.incarnation.end(), &frame[layout::kIncarnation])) return false;
   if (number_at(kPrevIndex) != state_.tail || number_at(kPrevTerm) != state_.term) return false;
-  // Each reply promises the leader a lease. When the grant has ended, the core must honour the lease that expires last,
-  // but Report() tells it only about the last append. That suffices as long as all leases have the same length, because
-  // the last append's lease then expires last. So an append that asks for a different length is left to the core.
+  // An append that changes the length of the leader's lease is left to the core. Every reply promises a lease, which
+  // the core must honour after the grant has ended. But Report() tells the core only about the last append. That is
+  // enough only if all leases have the same length, because the last append's lease is then the last to expire.
   if (std::min<uint64_t>(Load<uint32_t>(&frame[kLease]), state_.max_lease_millis) != state_.lease_millis) return false;
   return number_at(kCommit) <= kMaxInteger && number_at(kRound) <= kMaxInteger && frame[kEcho] <= 1;
 }

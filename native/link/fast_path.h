@@ -33,9 +33,11 @@ class FastPath {
     uint64_t write_sequence;
     uint64_t tail;
   };
-  // The core's state at the start of a grant. FastPath does not know the term of each entry. Whenever it acknowledges
-  // an index or saves a commit index, it gives `term` as the term of that entry. So the entry at `commit`, and all
-  // entries from `durable` on, must really have that term, and must match the leader's log.
+  // The core's state at the start of a grant.
+  //
+  // FastPath does not know the term of each entry, and assumes `term` for every entry that it acknowledges or saves as
+  // committed. So the entry at `commit`, and all entries from `durable` on, must really have that term. They must also
+  // match the leader's log.
   struct Grant {
     uint64_t term;
     std::array<uint8_t, 16> incarnation;  // The random id of the leader's incarnation.
@@ -43,7 +45,7 @@ class FastPath {
     uint64_t durable;                     // Last index that is durable.
     uint64_t acknowledged;                // Highest index that the scribe has reported to the leader as durable.
     uint64_t commit;
-    uint64_t round;                 // The leader's newest ReadIndex round. Replies repeat it to confirm the leader.
+    uint64_t round;                 // The leader's newest ReadIndex round, which each reply repeats.
     uint64_t fsync_micros;          // How long the last sync took. Replies report it to the leader.
     uint64_t lease_millis;          // Length of the lease that each reply promises to the leader.
     uint64_t max_lease_millis;      // The scribe shortens longer leases to this length.
@@ -56,7 +58,7 @@ class FastPath {
     uint32_t leader_timeout_millis;
     double silent_millis;  // Time from that append until the call of Report().
   };
-  // The result of Report(): what has happened since its last call. Fields that Grant also has hold the current value.
+  // The result of Report(): what has happened since its last call. A field that is also in Grant has its current value.
   struct Progress {
     // The records appended since the last call. Of those that are already durable, only the last one is listed.
     std::vector<Write> writes;
@@ -73,7 +75,8 @@ class FastPath {
   class Effects {
    public:
     virtual ~Effects() = default;
-    // Append() and SaveCommitHint() return the write sequence number of the last record, or 0 if nothing was written.
+    // Append() and SaveCommitHint() write journal records. They return the last one's write sequence number, or 0 if
+    // they wrote nothing.
     // Append() must verify the checksums of the batches' contents.
     virtual uint64_t Append(std::span<const uint8_t> batches, uint64_t headroom_bytes) = 0;
     virtual uint64_t SaveCommitHint(uint64_t index, uint64_t term) = 0;
@@ -86,8 +89,9 @@ class FastPath {
   // Extends the grant until the time `until_millis`, after which every frame is refused. Before that time, an append is
   // refused unless the journal has room for its batches plus `headroom_bytes`.
   void Renew(double until_millis, uint64_t headroom_bytes);
-  // Handles `frame` and returns true, if the frame comes from the grant's leader and is either a heartbeat or an append
-  // that continues the log with commands. Otherwise changes nothing and returns false: the core must handle the frame.
+  // Handles `frame` and returns true if it is a heartbeat or an ordinary append from the grant's leader. An ordinary
+  // append continues the log with commands, bulk data or synthetic load. For any other frame, changes nothing and
+  // returns false: the core must handle that frame.
   bool Take(std::span<const uint8_t> frame, double now_millis);
   // Call this when all records up to `write_sequence` are durable. Acknowledges their entries to the leader.
   // `fsync_micros` is how long the journal took to make its last block durable.

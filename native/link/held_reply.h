@@ -1,9 +1,11 @@
-// Saves a leader's JavaScript from being called separately for each `appendReply` message of each scribe.
+// Reduces the number of calls from a leader's addon into JavaScript, by holding back scribes' `appendReply` messages.
 //
 // A reply that only reports a higher durable index cannot commit anything until a quorum of scribes has reached that
-// index. So the leader's addon (addon/addon_links.cc) holds such a reply back until a quorum has replied, or a short
-// timeout expires. Each scribe's connection has one HeldReply, in which a newer reply replaces the held reply. To the
-// protocol, this looks like a delayed or lost message, which it tolerates (R15).
+// index. So the addon (addon/addon_links.cc) holds such replies back, and delivers them in one call once a quorum has
+// replied. After a short timeout, it delivers a reply even without a quorum.
+//
+// Each scribe's connection has one HeldReply, in which a newer reply replaces the held reply. To the protocol, a held
+// reply is a delayed message, and a replaced reply is a lost message. It tolerates both (R15).
 #ifndef SCRIPTORIUM_HELD_REPLY_H_
 #define SCRIPTORIUM_HELD_REPLY_H_
 
@@ -17,9 +19,8 @@ namespace scriptorium {
 
 class HeldReply {
  public:
-  // Holds `frame` back and returns true if it is a reply that only reports a higher durable index. Its other fields
-  // must equal those of the previous reply, except for the sync duration. For any other frame, returns false, and the
-  // caller must deliver the frame.
+  // Holds `frame` back and returns true if it is a reply that differs from the previous reply only in a higher durable
+  // index, and perhaps in the sync duration. Otherwise returns false, and the caller must deliver the frame.
   bool Hold(std::span<const uint8_t> frame, double now_millis) {
     using namespace layout::reply;
     const auto is_same = [&](size_t from, size_t to) { return std::equal(&frame[from], &frame[to], &last_[from]); };

@@ -78,9 +78,9 @@ Result<LaterBlocks> FindLaterBlocks(SegmentScanner& scanner, uint32_t offset, ui
   return found;
 }
 
-// Rebuilds the lost header of a block from the block's records. The block begins at the start of `bytes`. `next_crc` is
-// the checksum of the lost header, as the next block has stored it. Returns nothing if the rebuilt header has a
-// different checksum.
+// Rebuilds the lost header of the block at the start of `bytes` from the block's records. `next_crc` is the checksum of
+// the lost header, taken from the next block's `previous_crc`. Returns nothing if the rebuilt header does not have that
+// checksum.
 std::optional<BlockHeader> RebuildHeader(std::span<const uint8_t> bytes, uint32_t next_crc,
                                          const ExpectedBlock& expected, uint32_t offset, const SegmentHeader& segment,
                                          const PriorContent& prior, std::vector<uint32_t>* damaged) {
@@ -175,8 +175,9 @@ Result<std::optional<VerifiedBlock>> VerifyBlock(SegmentScanner& scanner, uint32
   Result<LaterBlocks> later = FindLaterBlocks(scanner, offset, expected.sequence);
   if (!later.ok()) return later.status();
   const bool follows = successor && successor->sequence == expected.sequence + 1;
-  // `successor` is the first block of the next segment. If its number does not follow this block's, and no later block
-  // of this segment shows that this block was durable, then an earlier recovery has dropped this block as torn.
+  // `successor` is the first block of the next segment. Unless a later block of this segment shows that this block was
+  // durable, `successor` must directly follow this block. If it does not, an earlier recovery has dropped this block as
+  // torn, and the journal went on without it.
   if (!later.value().durable && successor && !follows) return unverified;
   std::optional<BlockHeader> next = later.value().next;
   if (!next && follows) next = successor;
@@ -185,9 +186,9 @@ Result<std::optional<VerifiedBlock>> VerifyBlock(SegmentScanner& scanner, uint32
   const BlockHeader& header = verified.value()->header;
   // A segment is begun only when all earlier blocks are durable. The next segment exists, so this block was durable.
   if (follows && successor->previous_crc == header.header_crc) return verified;
-  // Nothing shows that the block was durable. If some of its sectors were never written, it is torn and not damaged.
-  // A sector looks unwritten if it still has the file's prior content. But the block's own data may equal that content
-  // by coincidence. `same_sectors` is the number of such sectors, so only a higher count shows a torn block.
+  // Nothing shows that the block was durable, so it may be torn: some of its sectors may never have been written. Such
+  // sectors still have the file's prior content. But a written sector can equal the prior content by coincidence.
+  // `same_sectors` counts these coincidences, so only a higher count shows a torn block.
   if (prior.CountUnwritten(verified.value()->bytes, offset) > header.same_sectors) return unverified;
   return verified;
 }

@@ -18,7 +18,7 @@
 
 namespace scriptorium {
 
-// A damaged block, of which checksums show that only the contents of some batches are wrong.
+// A block that fails its checksum, but whose damage is known to lie only in the contents of some batches.
 struct VerifiedBlock {
   BlockHeader header;
   bool rebuilt = false;  // The header was lost on disk and rebuilt from the records.

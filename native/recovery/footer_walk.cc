@@ -38,8 +38,8 @@ Result<bool> WalkFooter(SegmentScanner& scanner, const Trailer& trailer,
     offset += header.block_bytes;
     if (offset > trailer.footer_end) return false;
   }
-  // The footer must end with the block that the trailer names, and must list a base record. It must also account for
-  // every record of the segment: those that it lists, plus the footer's own records, which `records` counts.
+  // The footer must end with the block that the trailer names, and the segment must have a base record. The count of
+  // records must also add up: the records that the footer covers, plus the footer's own records (`records`).
   return last.sequence == trailer.last_sequence && last.header_crc == trailer.last_crc && reader.base_records() > 0 &&
          reader.next_ordinal() + records == trailer.next_ordinal;
 }

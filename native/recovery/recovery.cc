@@ -257,8 +257,8 @@ Status Recovery::ApplyBlock(size_t at, SegmentScanner& scanner, const Found& fou
     ++result_.next_ordinal;
     ++report.records;
     if (HoldsBatch(record.type)) ++report.batches;
-    // Seal, base and footer records only repeat earlier information. If the last block has only such records, losing it
-    // would lose no data. The report calls this `sealed`.
+    // `sealed` stays true if losing this block would lose no data. Seal, base and footer records hold no new data,
+    // because they only repeat earlier information.
     sealed = sealed && (record.type == RecordType::kSeal || record.type == RecordType::kBase ||
                         record.type == RecordType::kFooter);
     return walk->Take(record, block, &result_.index);
@@ -385,12 +385,11 @@ bool Recovery::HasArrived(size_t at, uint32_t offset) {
   return continues.ok() && continues.value();
 }
 
-// Returns true if another process has meanwhile written the block that follows the last valid one. An error from
-// CheckTail() then only means that the block was still being written when recovery first read it.
+// Returns true if another process has meanwhile written the expected block, the one that follows the last valid block.
+// An error from CheckTail() then only means that this block was still being written when recovery first read it.
 //
-// Call this only after CheckTail() has failed, not before. CheckTail() may have seen a later block which says that the
-// expected block is durable. The expected block's write has then finished before this call, so if that block is still
-// invalid now, it is really damaged.
+// Call this after CheckTail(), not before. Suppose CheckTail() saw a later block which says that the expected block is
+// durable. The expected block was then fully written before this call. If it is still invalid, it is really damaged.
 bool Recovery::HasGrown() {
   for (size_t at = current_; at < segments_.size(); ++at) {
     if (HasArrived(at, at == current_ ? offset_ : segments_[at].header.blocks_begin())) return true;
@@ -412,7 +411,7 @@ Status Recovery::CheckAgainstSuperblock() const {
 // Looks for data after the last valid block, by scanning a segment from the offset `from`. Sets `*untouched` to true if
 // nothing was written there.
 //
-// Call the block that should follow the last valid one the "missing block". Returns CORRUPT if a later block says that
+// The "missing block" is the block that should follow the last valid one. Returns CORRUPT if a later block says that
 // the missing block was durable, and UNCERTAIN_TAIL if the missing block may have been durable.
 Status Recovery::CheckSegment(size_t at, uint32_t from, bool* untouched) {
   SegmentScanner scanner = Scanner(at);
@@ -426,7 +425,8 @@ Status Recovery::CheckSegment(size_t at, uint32_t from, bool* untouched) {
     BlockHeader block;
     Result<bool> is_header = scanner.HeaderAt(offset, &block);
     if (!is_header.ok()) return is_header.status();
-    // A later block alone does not show that the missing one was durable: both may have been in flight together.
+    // Only `durable_through` proves that the missing block was durable. The mere presence of a later block does not,
+    // because both writes may have been in flight together.
     if (is_header.value() && block.durable_through >= missing) {
       return Status::At(Code::kCorrupt, damaged_file, offset_,
                         "block " + std::to_string(missing) + " was durable and is now invalid; block " +
@@ -463,9 +463,9 @@ Status Recovery::ClassifyInvalidBlock(SegmentScanner& scanner, const PriorConten
   }
   Result<std::span<const uint8_t>> block = scanner.View(offset, found.value().header.block_bytes);
   if (!block.ok()) return block.status();
-  // A sector that still has its old content counts as unwritten. But a sector's new content may happen to equal the
-  // old. The block's header gives the number of such sectors (`same_sectors`), so only a higher count shows that the
-  // write was interrupted.
+  // A sector that still has its old content suggests an interrupted write. But a sector's new content may happen to
+  // equal its old content, and `same_sectors` says for how many of the block's sectors it does. So the write was
+  // interrupted only if more sectors than that have their old content.
   const bool unwritten_sectors = prior.CountUnwritten(block.value(), offset) > found.value().header.same_sectors;
   return found.value().kind == Found::Kind::kDamagedContent && unwritten_sectors ? Status() : uncertain;
 }

@@ -15,26 +15,26 @@
 //   torn       Some sectors of s still have the content that they had before s was written, and no later block says
 //              that s was durable. So a crash interrupted the write, and s was never acknowledged. Recovery drops s and
 //              the later blocks, which were being written at the same time. The journal continues in the next unused
-//              segment, so that dropped data cannot return to the log.
+//              segment, so that the remains of dropped blocks cannot be mistaken for new data.
 //   corrupt    A later block says that s was durable, so the disk has lost or damaged s. If the checksums prove that
 //              only the contents of some batches are affected (checksum_reconstruction.h), recovery keeps s and marks
 //              those batches as damaged. Otherwise recovery refuses the directory, and reports the file and offset.
-//   uncertain  All sectors of s were written, so s is not torn but was damaged afterwards. No later block says that s
-//              was durable, yet s may have been acknowledged. So recovery treats s like a corrupt block: it keeps s if
-//              the checksums verify its content, and otherwise refuses the directory.
+//   uncertain  No later block says that s was durable, but all sectors of s were written. So s is not torn: it may have
+//              been acknowledged, and damaged afterwards. Recovery handles s as in the corrupt case.
 // An invalid block is read again before it is classified, because one bad read is not conclusive.
 //
 // Full segments. A full segment ends with a footer, which lists its records (footer.h). If the footer is valid,
 // recovery reads only the footer, and skips the segment's blocks.
 //
 // Deleted segments. Compaction copies the entries that are still needed from old segments to the end of the journal,
-// so that the old segments can be deleted. To make up for deleted segments, a segment begins with a "base": records
-// that repeat the state of every sublog. Recovery starts from the base of the first remaining segment. A base says
-// which entries the logs had when it was written, but does not hold their content. So each of these entries must have a
-// copy in a later block, or be dropped by a later truncation. Otherwise recovery refuses the directory.
+// so that the old segments can be deleted. The oldest records may therefore be missing, and recovery starts from the
+// "base" of the first remaining segment. A base is a run of records, at the start of a segment, that repeat the state
+// of every sublog. It says which entries the sublogs have, but does not hold the entries' content. For each of these
+// entries, recovery must later find either a copy or a truncation that drops it. Otherwise it refuses the directory.
 //
-// The newest segment. If this segment is missing, empty or an outdated copy, the remaining data looks like a complete
-// log. The superblock (format/superblock.h) reveals the loss, because it names a durable block that is not there.
+// The newest segment. If the newest segment was deleted, emptied or replaced with an older copy, the remaining data
+// still looks like a complete log. The superblock (format/superblock.h) is a small file that names a durable block. If
+// that block is missing, recovery knows that data was lost.
 #ifndef SCRIPTORIUM_RECOVERY_H_
 #define SCRIPTORIUM_RECOVERY_H_
 

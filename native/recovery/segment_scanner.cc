@@ -29,8 +29,8 @@ Result<bool> SegmentScanner::HeaderAt(uint32_t offset, BlockHeader* header) {
   Result<std::span<const uint8_t>> bytes = View(offset, kSectorBytes);
   if (!bytes.ok()) return bytes.status();
   if (!ParseBlockHeader(bytes.value().data(), header)) return false;
-  // A header with a valid checksum may still be left from an earlier use of the file, or be a copy from another place.
-  // The nonce, a random number that is new for each use of the file, and the offset reveal these cases.
+  // A valid checksum is not enough. The header may be left from an earlier use of the file: then its nonce differs,
+  // because each use has a new random nonce. Or it may be a copy from another place: then its offset differs.
   return header->nonce == header_.nonce && header->offset == offset && header->block_bytes % header_.alignment == 0 &&
          header->block_bytes <= header_.blocks_end() - offset;
 }

@@ -38,8 +38,8 @@ class SegmentScanner {
         alignment_(std::max(alignment, header.alignment)),
         window_(std::min<uint64_t>(window_bytes, header.segment_bytes), alignment_) {}
 
-  // Looks for a block of this segment at `offset`. The caller must check that the block follows the previous block, by
-  // its `sequence` and `previous_crc`.
+  // Looks for a block of this segment at `offset`. Does not check that the block continues the previous block. The
+  // caller must do that, with `sequence` and `previous_crc` in the block's header.
   Result<Found> BlockAt(uint32_t offset);
   // Decodes the block header at `offset`. Returns false unless it is valid and was written for this segment and offset.
   Result<bool> HeaderAt(uint32_t offset, BlockHeader* header);

@@ -20,7 +20,7 @@ Status SegmentSet::List() {
   if (numbers_.back() > UINT32_MAX || numbers_.front() == 0) {
     return Status(Code::kCorrupt, directory_ + ": the name of a segment file has a number that is out of range");
   }
-  // Split the list at its last gap. The segments before that gap are left over from an interrupted deletion.
+  // Keep the newest run of consecutive numbers. Any older segments are left over from an interrupted deletion.
   size_t first = numbers_.size() - 1;
   while (first > 0 && numbers_[first - 1] + 1 == numbers_[first]) --first;
   left_over_.assign(numbers_.begin(), numbers_.begin() + static_cast<ptrdiff_t>(first));

@@ -1,6 +1,6 @@
-// Lists and opens the segment files of a directory for recovery. The segments in use have consecutive numbers, so the
-// set consists of the newest segment and all older ones down to the first gap. Files before a gap are assumed to be
-// left over from an interrupted deletion. If they were still needed, a later step of recovery reports corruption.
+// Lists and opens the segment files of a directory for recovery. The segments in use have consecutive numbers. If the
+// file numbers have gaps, the set therefore begins after the last gap. Earlier files are assumed to be left over from
+// an interrupted deletion. If they turn out to be needed, a later step of recovery reports corruption.
 #ifndef SCRIPTORIUM_SEGMENT_SET_H_
 #define SCRIPTORIUM_SEGMENT_SET_H_
 

@@ -1,9 +1,11 @@
 // Recovery passes the records of one segment to a SegmentWalk, which checks them and applies them to the journal's
 // in-memory index (LogIndex).
 //
-// A valid segment has three parts, in this order. First comes the base: records that repeat the state of all sublogs,
-// and that must agree with the earlier segments (format/base_record.h). Ordinary records follow. A full segment ends
-// with a footer, which lists these records (format/footer.h).
+// A valid segment has up to three parts, in this order:
+//   1. The base: records that repeat the state of all sublogs (format/base_record.h). They must agree with the earlier
+//      segments.
+//   2. Ordinary records.
+//   3. If the segment is full, a footer that lists its records (format/footer.h).
 #ifndef SCRIPTORIUM_SEGMENT_WALK_H_
 #define SCRIPTORIUM_SEGMENT_WALK_H_
 

@@ -72,8 +72,8 @@ class FaultFileSystem final : public FileSystem {
   void FillBetween(uint64_t from, uint64_t to);
   // Returns the number of disk operations so far.
   uint64_t operations() const;
-  // Describes disk operation number `operation` by its action and its file's name. The name of a segment or a spare
-  // file is cut to its prefix, so all writes to segments give "write segment-".
+  // Describes disk operation number `operation` by its action and its file's name. Names that begin with "segment-" or
+  // "spare-" (a free segment) are cut to that prefix. For example, every write to a segment gives "write segment-".
   std::string SiteOf(uint64_t operation) const;
   bool crashed() const;
 

@@ -1,7 +1,7 @@
 // A file system for crash tests. It passes all calls to another file system, and records each change and each sync in
 // a trace. From the trace, tests build every disk state that a crash could leave (native/test/support/crash_images.h).
-// Calls that fail are not recorded. The exception is a queued write, which is recorded on submission, before its result
-// is known. Not thread-safe.
+// Calls that fail are not recorded, except for writes through a WriteQueue. Such a write is recorded on submission,
+// before its result is known. Not thread-safe.
 #ifndef SCRIPTORIUM_FILE_TRACE_H_
 #define SCRIPTORIUM_FILE_TRACE_H_
 
@@ -36,7 +36,7 @@ struct TracedOperation {
 
 struct Trace {
   std::vector<TracedOperation> operations;
-  // Operations refer to a file by its number, which is its position in this list, because a path can change. Each
+  // Operations refer to a file by number, because its path can change. The number is a position in this list. Each
   // element is the path that the file had when the trace began, or is empty if the file was created later.
   std::vector<std::string> files;
 };

@@ -87,8 +87,8 @@ Inspection InspectDirectory(FileSystem& files, const std::string& directory, siz
   Result<Recovered> recovered = Recover(files, directory, identity, options, &inspection.report);
   inspection.blocks.assign(newest.begin(), newest.end());
   // The recovery above reads every block, so it fails at any corrupt block. A scribe may still be able to open this
-  // journal, because of each full segment it reads only the footer. So recover again, using the footers as a scribe
-  // does. If that succeeds, read every batch to find the damaged ones.
+  // journal, because a scribe reads only the footer of a full segment. So recover again, using the footers. If that
+  // succeeds, read every batch to find the damaged ones.
   if (recovered.status().code() == Code::kCorrupt) {
     options.use_footers = true;
     options.on_block = nullptr;

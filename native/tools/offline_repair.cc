@@ -32,8 +32,10 @@ Result<std::vector<uint64_t>> FindDamagedHeaders(FileSystem& files, const std::s
   return numbers;
 }
 
-// Plans a cut, which removes all data after the point at which recovery fails. Returns nothing if the journal opens
-// without a cut, if no block would remain, or if the journal would not open after the cut either.
+// Plans a cut, which removes all data after the point at which recovery fails. Returns nothing in three cases:
+//   - The journal opens without a cut.
+//   - No block would remain.
+//   - The journal would not open after the cut either.
 Result<std::optional<Cut>> PlanCut(FileSystem& files, const std::string& directory, const Identity& identity,
                                    const Volume& volume) {
   const std::optional<Cut> none;
@@ -155,8 +157,9 @@ Status Repairer::EndSegmentAt(Position end, const Identity& identity) {
   std::memset(bytes.data() + end.offset, 0, header.segment_bytes - end.offset);
   if (header.used_before) {
     // The file was reused, so it has a table with a checksum of what each sector held before (format/prior_content.h).
-    // Recovery treats a sector that matches its checksum as unwritten. The zeroed sectors must match, and the kept
-    // sectors must not. So compute the table from the new content, and then invert the checksums of the kept sectors.
+    // Recovery treats a sector that matches its checksum as unwritten. The zeroed sectors must look unwritten, and the
+    // kept sectors must look written. So compute the table from the new content, which makes every sector match. Then
+    // invert the checksums of the kept sectors.
     uint8_t* table = bytes.data() + 2 * kSegmentHeaderBytes;
     std::vector<uint8_t> prior(PriorTableBytes(header.segment_bytes));
     NotePriorContent({bytes.data(), header.segment_bytes}, 0, prior.data());
@@ -202,8 +205,8 @@ Status Repairer::CutAt(const Cut& cut, const Identity& identity) {
     if (Status status = EndSegmentAt(cut.at, identity); !status.ok()) return status;
   }
   // The superblock may still name a removed block as durable, and recovery would report that block as lost. Make the
-  // superblock name the new last block. Each call overwrites only one of the superblock's two slots, so write it twice.
-  // Otherwise, if the new slot were damaged later, recovery would fall back to the slot with the old block number.
+  // superblock name the new last block. The superblock has two slots, and WriteSuperblock() overwrites only one. Call
+  // it twice, because recovery falls back to the second slot if the first gets damaged.
   Status status = WriteSuperblock(files_, directory_, identity, cut.last_sequence);
   return status.ok() ? WriteSuperblock(files_, directory_, identity, cut.last_sequence) : status;
 }

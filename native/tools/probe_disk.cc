@@ -20,8 +20,8 @@ constexpr uint32_t kDepths[] = {1, 2, 4, 8};
 constexpr uint32_t kMinWrites = 3;
 // The time limit for filling the scratch file, as a multiple of the time limit of one measurement.
 constexpr uint64_t kFillMeasurements = 10;
-// The factor by which a measurement of bandwidth (the largest writes, with a deep queue) gets more time than the
-// others. A throttled disk gets its I/O budget in slices of up to 100 ms, and a measurement must span several slices.
+// A measurement of bandwidth (the largest writes, with a deep queue) gets this many times the usual time limit. The
+// reason is that a throttled disk gets its I/O budget in slices of up to 100 ms, and the measurement must span several.
 constexpr uint64_t kBandwidthMeasurements = 5;
 
 double MicrosBetween(Clock::time_point from, Clock::time_point to) {
@@ -36,9 +36,9 @@ bool HasTimedOut(Clock::time_point start, uint64_t millis) {
 struct Scratch {
   File& file;
   uint32_t alignment;
-  // Number of bytes that Fill() has written. Measurements stay within this range, so they always overwrite, which is
-  // faster than writing to new space. This is realistic, because the journal's small blocks usually overwrite too:
-  // they land on zeros written in advance (zero_filler.h).
+  // Number of bytes that Fill() has written. Measurements only overwrite these bytes. Overwriting is faster than
+  // writing to new space, but it is what the journal usually does: its small blocks overwrite zeros that were written
+  // in advance (zero_filler.h).
   uint64_t filled = 0;
 };
 

@@ -29,8 +29,8 @@ struct DiskProbe {
 };
 
 // Limits the length of each measurement. A measurement ends after `writes` writes, or soon after `millis` milliseconds,
-// whichever comes first. If `millis` is 0, there is no time limit. The measurements of bandwidth, which use the largest
-// writes and deep queues, may take five times `millis`.
+// whichever comes first. If `millis` is 0, there is no time limit. The measurements that combine the largest writes
+// with deep queues show the disk's bandwidth, and their time limit is 5 * `millis`.
 struct ProbeLength {
   uint32_t writes;
   uint64_t millis;

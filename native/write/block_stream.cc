@@ -16,8 +16,8 @@ namespace {
 
 size_t BlockBytesFor(size_t payload_bytes) { return kBlockHeaderBytes + RecordBytes(payload_bytes); }
 
-// Returns the bytes needed to finish a segment, which means to write its footer and its sector checksums. The result
-// allows for `records` more records. `payload_bytes` is how much of their payloads the footer must copy.
+// Returns the bytes needed to finish a segment, which means to write its footer and its sector checksums. Assumes that
+// `records` more records are appended first, and that the footer must copy `payload_bytes` bytes of their payloads.
 uint64_t SpaceToFinish(const FooterBuilder& footer, size_t records, size_t payload_bytes, const Geometry& geometry) {
   return footer.SpaceWith(records, payload_bytes, geometry.alignment) +
          SectorSumsBytes(geometry.end, geometry.alignment);
@@ -36,9 +36,10 @@ uint64_t Reserve(const FooterBuilder& footer, const Footprint& wanted, const Geo
 }  // namespace
 
 // Computes the footprint of a group of records. The footprint's `type` decides whether the group may use the segment's
-// reserve. Only a group with a truncation and no batch may do so. Any other group gets the type kBatch, which keeps it
-// out of the reserve. That includes groups without a batch: otherwise, repeated writes of a sublog's metadata (kValue)
-// could use up the reserve and leave no room for a truncation.
+// reserve:
+// - A group with a truncation and no batch gets the type of the truncation, and may use the reserve.
+// - Any other group gets the type kBatch, which keeps it out of the reserve, even if the group has no batch. Otherwise
+//   repeated writes of a sublog's metadata (kValue) could use up the reserve and leave no room for a truncation.
 Footprint::Footprint(std::span<const NewRecord> records) : Footprint(RecordType::kBatch, 0) {
   for (const NewRecord& record : records) {
     payload_bytes += RecordBytes(record.payload.size());
@@ -159,9 +160,10 @@ int64_t BlockStream::BatchReserve() const {
   return static_cast<int64_t>(ReservedBytes(geometry_.end - geometry_.begin, geometry_.alignment));
 }
 
-// Returns how many bytes at the segment's end a record of this type must leave free until the next segment has disk
-// space. These bytes are reserved for votes and other small records. Batches that compaction moves may use half of the
-// reserve, because moving them allows an old segment to be deleted, which frees more space than they take.
+// Returns how much of the reserve a record of this type must leave free until the next segment has disk space.
+// - Votes and other small records may use the whole reserve.
+// - A batch that compaction moves may use half, because moving it helps to free an old segment.
+// - A new batch may use none.
 int64_t BlockStream::ReserveFrom(RecordType type) const {
   if (!HoldsBatch(type)) return 0;
   return type == RecordType::kMovedBatch ? BatchReserve() / 2 : BatchReserve();

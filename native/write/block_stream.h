@@ -81,7 +81,7 @@ class BlockStream {
   Status AdmitBatches(size_t batches, size_t record_bytes);
   // Returns NO_SPACE unless there is room for a few blocks of small records, such as votes and truncations.
   Status AdmitSmall() { return Admit({RecordType::kCommitHint, size_t{kFewBlocks} * geometry_.alignment}, false); }
-  // Returns how many bytes of live batches journal compaction may copy into the current segment.
+  // Returns how many bytes journal compaction may copy into the current segment.
   uint64_t SpaceForMoves();
   // Returns the size of the current segment's base records, or 0 if they were written before the journal was opened.
   size_t base_bytes() const { return base_bytes_; }

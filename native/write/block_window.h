@@ -2,8 +2,8 @@
 // holds at most `max_bytes`, and is thread-safe.
 //
 // Caching a block has a cost: its buffer cannot be reused immediately, so new blocks are built in memory that is not in
-// the processor's cache. The window therefore stops taking blocks once `max_bytes` have been written since the last
-// call of Copy(). It starts again at the next call.
+// the processor's cache. To avoid this cost while nobody reads, the window stops taking blocks once `max_bytes` have
+// been written without a call of Copy(). The next call of Copy() turns caching on again.
 #ifndef SCRIPTORIUM_BLOCK_WINDOW_H_
 #define SCRIPTORIUM_BLOCK_WINDOW_H_
 

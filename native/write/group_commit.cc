@@ -1,8 +1,11 @@
 // Implements GroupCommit. group_commit.h explains its threads, its ordering rules and how it handles failures.
 //
-// A block is first "waiting": it is in memory, in `stream_`. It is "in flight" from the start of its write until it is
-// acknowledged. The "pending bytes" are the total size of the records that are not durable yet, in both kinds of block.
-// A batch is "promised" if AdmitAll() has guaranteed that it will not be refused for lack of space or memory.
+// Terms in this file:
+// - A block is "waiting" while it is only in memory, in `stream_`.
+// - A block is "in flight" from the start of its write until its records are reported as durable.
+// - The "pending bytes" are the total size of the records in all waiting blocks and all blocks in flight.
+// - A batch is "promised" if AdmitAll() has guaranteed that it will not be refused for lack of space or memory.
+// - A "seal" is an empty record that is written after a pause. Its block shows that the earlier blocks were durable.
 #include "write/group_commit.h"
 
 #include <algorithm>
@@ -85,8 +88,8 @@ Result<GroupCommit::Appended> GroupCommit::Append(std::span<const NewRecord> rec
     if (type == RecordType::kMovedBatch) last_move_ = appended.write_sequence;
     // A sleeping background thread must be woken in two cases:
     // - With DrivenBy::kThread, it has to write this record.
-    // - If the previous record was a seal, the thread sleeps without a timeout (see IdleFor()). It now has to start the
-    //   timer for the next seal.
+    // - If the previous record was a seal, the thread sleeps without a timeout (see IdleFor()). It must now start the
+    //   timeout after which it writes the next seal.
     wake = thread_waits_ && (sealed_ || options_.driven_by == DrivenBy::kThread);
     if (wake) thread_waits_ = false;
     sealed_ = false;
@@ -101,8 +104,8 @@ Result<GroupCommit::Appended> GroupCommit::Append(std::span<const NewRecord> rec
 }
 
 Status GroupCommit::Admit(const Footprint& wanted, bool promised) {
-  // The limit on pending bytes applies only to batches that were not promised. Votes and other small records are exempt
-  // here. To keep their number bounded, the journal's user must call AdmitSmall() before it appends them.
+  // The limit on pending bytes applies only to batches that were not promised. Votes and other small records are not
+  // limited here. Instead, the journal's user must call AdmitSmall(), which checks the limit, before appending them.
   const bool is_limited = HoldsBatch(wanted.type) && !promised;
   Status status = is_limited ? AdmitPending(RecordBytes(wanted.payload_bytes)) : AdmitAny(promised);
   return status.ok() ? stream_.Admit(wanted, promised) : status;
@@ -145,8 +148,7 @@ bool GroupCommit::NearEnd() const {
   return stream_.NearEnd();
 }
 
-// Appends a seal, an empty record which shows that earlier blocks were durable. The seal is left out if the current
-// segment has no records yet, or if its file does not exist yet.
+// Appends a seal, unless the current segment has no records yet or its file does not exist yet.
 void GroupCommit::AppendSeal() {
   SCRIPTORIUM_ASSERT(!sealed_, "a seal never follows a seal");
   sealed_ = true;
@@ -193,8 +195,8 @@ bool GroupCommit::TakeNext(InFlight* next) {
     if (!failure_.ok() || stream_.empty()) return false;
     segment = stream_.front_segment();
   }
-  // While mutex_ is unlocked, the oldest waiting block stays the same, so `segment` stays valid. No other thread can
-  // remove that block, because removing it needs disk_mutex_, which this thread holds.
+  // `segment` stays valid although mutex_ is now unlocked. To take the oldest waiting block, another thread would need
+  // disk_mutex_, which this thread holds.
   if (!EnterSegment(segment)) return false;
   std::unique_lock lock(mutex_);
   // The batching policy may delay a block that is not full, so that the block "lingers" and collects more records.
@@ -210,8 +212,8 @@ bool GroupCommit::TakeNext(InFlight* next) {
     }
   }
   lingering_since_.reset();
-  // A background thread may be writing zeros where this block belongs (zero_filler.h). The block must then wait until
-  // that write has ended. With DrivenBy::kCaller, return instead of blocking: OnPrepared() will ask for a new Drive().
+  // A background thread may be writing zeros where this block belongs (zero_filler.h). The block must wait for that
+  // write. With DrivenBy::kCaller, do not wait here: when the write ends, OnPrepared() asks the user to call Drive().
   while (!zeros_.Reserve(stream_.front_end())) {
     if (options_.driven_by == DrivenBy::kCaller && !closing_) return false;
     lock.unlock();
@@ -290,7 +292,7 @@ void GroupCommit::Write(const InFlight& block) {
                         segment_.header.alignment, header.sequence, sleeps ? kShortWaitMicros : 0);
 }
 
-// True if blocks must be written again because the disk was full, and none of their writes is still in progress.
+// True if a write has found the disk full, and no write is in progress. The blocks in flight must then be rewritten.
 bool GroupCommit::BlockedOnSpace() const {
   return is_short_ && std::all_of(in_flight_.begin(), in_flight_.end(), [](const InFlight& b) { return b.done; });
 }
@@ -312,9 +314,10 @@ bool GroupCommit::WriteAgain() {
   return true;
 }
 
-// Called while the disk counts as full, to check the result of the latest attempt to write the blocks in flight.
-// Returns true if all writes of that attempt have succeeded. If one has failed, schedules the next attempt. While a
-// write is still in progress, does nothing and returns false.
+// Evaluates the latest attempt to write the blocks in flight, after a write has found the disk full.
+// - If a write of that attempt is still in progress, does nothing and returns false.
+// - If a write has failed, schedules the next attempt and returns false.
+// - If all writes have succeeded, returns true.
 bool GroupCommit::SettleSpace() {
   if (completions_.empty() || !BlockedOnSpace()) return false;
   const Status shortage = std::exchange(shortage_, Status());
@@ -574,9 +577,9 @@ Status GroupCommit::free_space() const {
 
 Status GroupCommit::blocked_on_space() const {
   const std::lock_guard lock(mutex_);
-  // Records wait for space either because a write has found the disk full, or because their segment cannot be opened.
-  // `waits_for_segment_` alone does not prove the second case: it is also true briefly while an existing segment is
-  // being opened. So ask SpaceToOpen(), which returns OK for such a segment even on a full disk.
+  // Records can wait for space because a write has found the disk full, or because their segment cannot be opened.
+  // `waits_for_segment_` suggests the second case, but is also set briefly whenever an existing segment is opened.
+  // SpaceToOpen() tells the two apart: if the segment exists and can be opened, it returns OK even on a full disk.
   const bool waits = waits_for_segment_ && !space_.is_short() && !stream_.empty();
   return waits ? segments_.SpaceToOpen(stream_.front_segment()) : space_.shortage();
 }

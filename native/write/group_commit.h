@@ -12,14 +12,15 @@
 //
 // Normal operation. Records are added to the open block, which is the block being filled in memory (block_stream.h).
 // The open block is submitted to the disk when the disk can take another block, unless the batching policy requests a
-// delay. Each record has a write sequence number. When a block and all earlier blocks are durable, the JournalListener
-// gets the write sequence number of the last record in the block. Blocks are numbered separately: in this file, a plain
-// "sequence number" is that of a block.
+// delay. When a block and all earlier blocks are durable, the JournalListener is told the block's last record.
+//
+// Numbering. Each record has a "write sequence number". Blocks are counted separately: in this file, "sequence number"
+// without "write" means the number of a block.
 //
 // Threads (see DrivenBy). With `kThread`, a background thread submits blocks and waits for the disk. With `kCaller`,
 // the journal's user does this work by calling Drive(): after appending, and whenever event_descriptor() signals a
-// completed write. The background thread then only handles timers. `kCaller` saves two thread switches per block.
-// Together, these switches take about half as long as the write itself.
+// completed write. The background thread then only handles timers. `kCaller` saves two thread switches per block,
+// which together take about half as long as writing the block.
 //
 // Order. Blocks can complete in any order, but the first block of a segment is submitted only when all earlier blocks
 // are durable. Recovery relies on this.
@@ -36,8 +37,8 @@
 //     They are discarded only if the journal is closed before the segment exists.
 //   - Writing to an existing segment, because a copy-on-write file system needs new space for every write. After such a
 //     failure, each sector of the blocks in flight has either its old or its new content. So it is safe to write all
-//     these blocks again, with the same bytes to the same places. Until that succeeds, no record is acknowledged and
-//     new records are refused. Only batches for which the caller has already obtained room with AdmitAll() are taken.
+//     these blocks again, with the same bytes to the same places. Until that succeeds, no record is acknowledged. New
+//     records are refused, except for batches that AdmitAll() has already promised to accept.
 #ifndef SCRIPTORIUM_GROUP_COMMIT_H_
 #define SCRIPTORIUM_GROUP_COMMIT_H_
 
@@ -150,14 +151,14 @@ class GroupCommit {
     const std::lock_guard lock(mutex_);
     return stream_.base_bytes();
   }
-  // Begins a new segment. Its first block holds the state of all sublogs, and proves to recovery that all earlier
-  // blocks are durable.
+  // Begins a new segment. The segment's first block holds the state of all sublogs. That block also proves to recovery
+  // that all earlier blocks are durable (see "Order" above).
   void BeginSegment();
   // Submits waiting blocks and handles completed writes. Returns false if there was nothing to do. With kThread, only
   // the background thread may call this.
-  // `wait`: if no write can be started, wait until a write in flight completes.
-  // `is_idle`: the caller has no other work. After starting the write of a small block, Drive() may then wait for that
-  // write to complete, but for at most kShortWaitMicros.
+  //   `wait`     If no write can be started, Drive() waits until a write in flight completes.
+  //   `is_idle`  The caller has no other work. If Drive() starts the write of a small block, it may then wait up to
+  //              kShortWaitMicros for that write to complete.
   bool Drive(bool wait, bool is_idle = false);
   // Fails the journal for a reason other than a failed write, for example because one of its files was deleted.
   void GiveUp(const Status& cause);
@@ -240,8 +241,8 @@ class GroupCommit {
   std::atomic<bool> closing_{false};
   bool sealed_;                 // True if no record was appended since the last seal.
   uint64_t seal_sequence_ = 0;  // Sequence number of the block that holds the last seal.
-  // The release records that are not durable yet. A release record allows old segments to be freed once it is durable.
-  // Each pair holds the record's write sequence number and the lowest segment that must be kept.
+  // A release record allows old segments to be freed, but only once the record is durable. These are the release
+  // records that are not durable yet, as pairs of write sequence number and lowest segment that must be kept.
   std::deque<std::pair<uint64_t, uint64_t>> releases_;
   // Write sequence number of the last batch that compaction has copied out of an old segment; 0 once it is durable.
   uint64_t last_move_ = 0;
@@ -268,7 +269,7 @@ class GroupCommit {
   std::atomic<uint64_t> begun_sequence_{0};
   bool failed_ = false;
   bool may_sleep_ = false;  // True if Drive() may wait briefly for the next write to complete (see its `is_idle`).
-  bool is_short_ = false;   // True from a write that found the disk full until a retry of all blocks in flight works.
+  bool is_short_ = false;   // True after a write found the disk full, until all blocks in flight have been rewritten.
   Status shortage_;         // The NO_SPACE error of the current attempt to write the blocks in flight; OK if none.
   std::atomic<size_t> in_flight_count_{0};
 

@@ -1,6 +1,7 @@
-// Implements SegmentStore. segment_store.h explains released segments, and the two steps in which a segment is made:
-// Reserve() finds a file with enough disk space and adds it to `reserved_`, and Make() turns that file into a segment.
-// For the jobs of the background thread, most urgent first, see Work().
+// Implements SegmentStore (segment_store.h). A "released" segment is one that the journal no longer needs, and a "free
+// segment" is an unused file that can become a segment. A segment is made in two steps: Reserve() picks or creates a
+// free segment and adds it to `reserved_`, and Make() turns that file into a segment. Work() lists the jobs of the
+// background thread, most urgent first.
 //
 // A "shortage" is a lack of disk space, file descriptors or memory, which may end by itself. Status::is_short() says
 // whether an error is a shortage, and `space_` remembers the current one. The "writer" is GroupCommit.
@@ -78,7 +79,7 @@ Status SegmentStore::SpaceFor(uint64_t number) {
   for (;;) {
     const uint64_t newest = headers_.rbegin()->first;
     // Each file in `reserved_` normally guarantees room for one more segment. But if the last Make() hit a shortage
-    // although it had a reserved file, a reservation guarantees nothing until that shortage ends.
+    // even with a reserved file, do not count on reserved files until that shortage ends.
     const bool is_reliable = !reservation_failed_ || !space_.is_short();
     if (number <= newest + (is_reliable ? reserved_.size() : 0)) return Status();
     // During a shortage, the background thread or the writer retries periodically. Report the shortage without waiting.
@@ -496,9 +497,9 @@ void SegmentStore::WriteNextTrailer(std::unique_lock<std::mutex>& lock) {
   lock.lock();
 }
 
-// Removes the released segments from the journal, oldest first. A segment becomes a free segment or is deleted, unless
-// the blob store still needs values in it. The blob store claims segment N by creating an empty file `kept-N.log`, and
-// a claimed segment is renamed to that name (src/storage/blobs/kept-segments.ts).
+// Removes the released segments from the journal, oldest first. Each becomes a free segment or is deleted, unless the
+// blob store needs out-of-line values in it. To keep segment N, the blob store creates an empty file `kept-N.log`
+// (src/storage/blobs/kept-segments.ts). This function then renames the segment over that empty file.
 void SegmentStore::Free(std::unique_lock<std::mutex>& lock) {
   SCRIPTORIUM_ASSERT(freed_ < released_, "segments are freed only after they were released");
   const uint64_t below = released_;

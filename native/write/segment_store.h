@@ -11,10 +11,9 @@
 //    and shows whether the disk is full.
 // 2. The background thread writes the file's headers, which needs no more space.
 //
-// Step 1 also matters for votes, which must be stored even when the disk is full. The last bytes of the current segment
-// are kept for them (the segment's reserve, see block_stream.h). A batch may use those bytes only after step 1 is done
-// for the next segment, because votes can then go to that next segment. If a batch needs the bytes before the
-// background thread has done step 1, the thread that appends the batch does the step itself.
+// Votes must be stored even when the disk is full, so the last bytes of the current segment are kept for them
+// (block_stream.h). A batch may use those bytes only once step 1 is done for the next segment, which then has room for
+// the votes. If a batch needs the bytes earlier, the thread that appends the batch does step 1 itself.
 #ifndef SCRIPTORIUM_SEGMENT_STORE_H_
 #define SCRIPTORIUM_SEGMENT_STORE_H_
 
@@ -58,8 +57,9 @@ class SegmentStore {
     DirectoryLock* lock = nullptr;  // Used to detect that the directory was moved or replaced.
   };
 
-  // `existing`: the segments that recovery found. `dead`: numbers of released segments whose files still exist.
-  // `free_segments`: numbers of unused files that can become new segments.
+  // `existing`: the segments that recovery found.
+  // `dead`: the numbers of released segments whose files still exist.
+  // `free_segments`: the numbers of the free segments.
   SegmentStore(FileSystem& files, Options options, const std::vector<SegmentHeader>& existing,
                const std::vector<uint64_t>& dead, std::vector<uint64_t> free_segments);
   ~SegmentStore();
@@ -77,8 +77,8 @@ class SegmentStore {
   // the callback set by OnSpace() is called, possibly on another thread.
   Status space() const;
   void OnSpace(std::function<void()> callback);
-  // Returns OK if segment `number` exists, unless the last attempt to open it ran out of descriptors or memory. In all
-  // other cases, returns the same as space().
+  // Returns the shortage that prevents opening segment `number`, or OK. This is the result of space() if the segment
+  // does not exist yet, or if the last attempt to open it ran out of descriptors or memory. Otherwise it is OK.
   Status SpaceToOpen(uint64_t number) const;
   // True if a segment with a lower number than `number` exists.
   bool AnyBelow(uint64_t number) const;
@@ -107,7 +107,7 @@ class SegmentStore {
   void Finish(const Trailer& trailer, std::unique_ptr<SectorSums> sums);
   // Frees all segments below `number` in the background. The journal record that made them unneeded must be durable.
   void Release(uint64_t number);
-  // True if Release() has covered this segment. Its file may already hold new data, so discard what was read from it.
+  // True if the segment is released. Its file may then have been reused, so the caller must discard what it has read.
   bool Released(uint64_t number) const;
   // Call this after writing a block. Within about a second, the background thread then checks that the directory and
   // all needed files still exist. If not, it calls the callback of OnLost().
@@ -156,7 +156,8 @@ class SegmentStore {
 
   FileSystem& files_;
   const Options options_;
-  const std::map<uint64_t, uint64_t> small_sizes_;  // Sizes of existing and future small segments, by their numbers.
+  // Segment number → size, for the journal's first few segments, which are smaller. They need not exist yet.
+  const std::map<uint64_t, uint64_t> small_sizes_;
   mutable std::mutex mutex_;
   std::condition_variable changed_;
   // The existing segments, by number. The header of a released segment may be a default-constructed placeholder.
@@ -177,7 +178,7 @@ class SegmentStore {
   bool preparing_ = false;         // True while a thread makes a segment.
   bool reserving_ = false;         // True while a thread reserves disk space.
   std::deque<uint64_t> reserved_;  // Numbers of the free segments that will become the next segments.
-  // True if the last attempt to make a segment ran out of disk space, descriptors or memory in step 2.
+  // True if the last attempt to write a new segment's headers ran out of disk space, descriptors or memory.
   bool reservation_failed_ = false;
   uint64_t next_new_free_segment_ = kFirstNewFreeSegment;
   struct Finished {

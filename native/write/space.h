@@ -15,8 +15,8 @@ class Space {
  public:
   using Clock = std::chrono::steady_clock;
 
-  // Records `made`, the result of an attempt to write or to make a segment. Returns true if a shortage has begun or
-  // ended. Any other kind of error neither begins nor ends a shortage, but delays the next attempt during one.
+  // Records the result (`made`) of an attempt to write or to create a segment. Returns true if a shortage has begun or
+  // ended. If the attempt failed for an unrelated reason, an existing shortage goes on, and `next_try` is postponed.
   bool Tried(const Status& made, Clock::time_point now);
   // Call this after disk space was freed. The next attempt is then due immediately.
   void Freed();

@@ -22,8 +22,8 @@ struct ChosenQueue {
   uint32_t depth = 1;  // Maximum number of concurrent writes.
 };
 
-// Returns BAD_OPTION unless writes in `mode` are known to be as durable as this file system can make them. A test write
-// cannot replace this check: on FUSE, for example, a synchronous write may succeed without being synced.
+// Returns BAD_OPTION if writes in `mode` may be less durable on `volume` than a write followed by fdatasync. A test
+// write cannot replace this check: on FUSE, for example, a synchronous write may succeed without being synced.
 Status CheckSynced(const Volume& volume, WriteMode mode);
 
 // Creates the queue for the write mode `wanted`, or for the best mode if `wanted` is empty. Returns BAD_OPTION if

@@ -1,7 +1,9 @@
 // Implements ZeroFiller, which writes zeros ahead of the journal's blocks to make their syncs cheaper (zero_filler.h).
 //
-// A "hole" is a part of a segment file that has never been written. A "piece" is one write of zeros into a hole. Zeros
-// pay off only for small blocks, so small blocks add to a budget, which a background thread spends on the next piece.
+// A "hole" is a part of a segment file that has never been written. A "piece" is one write of zeros into a hole.
+//
+// Zeros pay off only while the journal's blocks are small. So each small block adds to a budget of zeros to write, and
+// a background thread spends that budget on the next piece.
 #include "write/zero_filler.h"
 
 #include <algorithm>
@@ -16,11 +18,11 @@ namespace {
 // larger and rarer pieces raised the tail latency of block writes.
 constexpr uint32_t kBlocksPerPiece = 10;
 // Bytes of zeros that 100 bytes of small blocks add to the budget. The next segment should be full of zeros before
-// blocks reach it, but it is created only when the current segment is a quarter full. So the remaining three quarters
-// must pay for a whole segment of zeros, and this value must exceed 100 / (3/4) = 133.
+// blocks reach it. It is created when the current segment is a quarter full, so 3/4 of a segment of blocks must earn a
+// whole segment of zeros. This value must therefore exceed 100 / (3/4) = 133.
 constexpr uint32_t kZerosPercent = 160;
-// Minimum size of a piece in the current segment. Each such piece changes the file's metadata, which the next block's
-// write must then flush. The minimum size keeps these extra flushes rare.
+// Minimum size of a piece in the segment that blocks are being written to. A piece there changes the file's metadata,
+// so the next block's write needs an extra flush. The minimum size keeps these flushes rare.
 constexpr uint32_t kMinNearPieceBytes = 256 << 10;
 // Maximum size of a piece. If the background thread is late, it must not catch up in one burst that delays blocks.
 constexpr uint32_t kMaxPieceBytes = 768 << 10;

@@ -1,12 +1,12 @@
 // Speeds up small writes to the journal, by filling the unused part of a segment with zeros in advance.
 //
-// A new segment is only reserved disk space. A part that was never written is a hole, and reads as zeros. A durable
-// write into a hole also changes the file's metadata, and so costs a second flush. Writing zeros first avoids that
-// flush, but every byte is then written twice, which pays off only for small blocks.
+// The file of a new segment is preallocated, but not written. A part that was never written is a "hole", and reads as
+// zeros. A durable write into a hole also changes the file's metadata, and so costs a second flush. Writing zeros first
+// avoids that flush, but every byte is then written twice, which pays off only if the journal's blocks are small.
 //
-// So each small block adds to a budget of zeros to write. The segment store's background thread spends the budget, one
-// write at a time. Such a write is called a piece. Each piece goes into a hole ahead of the end of the log: in the
-// current segment, or in the next segment if no such hole is left.
+// Each small block therefore adds to a budget of zeros to write. The segment store's background thread spends the
+// budget in "pieces". A piece is one write of zeros into a hole ahead of the end of the log: in the current segment,
+// or in the next segment if the current one has no such hole left.
 //
 // Zeros only replace holes, so they never change what a file reads as, and recovery need not know about them. The only
 // danger is that a piece overwrites a block. So the writer calls Reserve() before it writes each block.
@@ -26,7 +26,7 @@ namespace scriptorium {
 
 class ZeroFiller {
  public:
-  // Blocks add to the budget of zeros only while their average size is below this.
+  // The budget of zeros grows only while the average size of a block is below this.
   static constexpr uint32_t kLargeBlockBytes = 32 << 10;
   // A piece starts at least this far after the end of the log, so that it is normally written before blocks reach it.
   static constexpr uint32_t kGapBytes = 512 << 10;
@@ -36,9 +36,9 @@ class ZeroFiller {
       : segments_(segments), on_free_(std::move(on_free)), reserved_(end) {}
 
   // Reserves the space up to `end` for blocks, so that no new piece starts there. Returns false if a piece is being
-  // written there right now. The caller must then wait with its block.
+  // written there right now. The caller must then not write its block until that piece is finished.
   bool Reserve(Position end);
-  // Blocks until the piece that made Reserve() return false is written.
+  // Waits until the piece that made Reserve() return false is written.
   void AwaitPiece();
   // Call this for each durable block. Small blocks add to the budget of zeros.
   void Count(uint32_t block_bytes);
@@ -59,7 +59,7 @@ class ZeroFiller {
   std::mutex mutex_;
   std::condition_variable piece_ended_;
   Position reserved_;              // Blocks may be written up to this position. Zeros may be written only after it.
-  Position filled_{};              // No hole before this position is worth filling.
+  Position filled_{};              // Zero filling has got this far. The next piece starts here or later.
   std::optional<Position> piece_;  // Start of the piece that is being written.
   bool refused_ = false;           // True if Reserve() has returned false because of `piece_`.
   uint32_t earned_ = 0;            // The budget: size of the next piece in bytes.

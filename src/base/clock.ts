@@ -1,4 +1,4 @@
-/** The only file that reads a clock. Most other code is given a `Clock`, so that tests can control time. */
+/** Clocks and timers. Most code is given a `Clock`, so that tests can control time. */
 import { bootMillis } from './addon/addon.ts';
 
 /** Time and timers, which a test or a simulator can replace. */

@@ -65,7 +65,7 @@ export class Durations {
     return 0;
   }
 
-  /** Returns a histogram of only the durations that were recorded after `earlier`, a `copy` of this histogram. */
+  /** Returns a histogram of the durations that were recorded since `earlier` was made with `copy()`. */
   since(earlier: Durations): Durations {
     const recent = new Durations();
     for (let bucket = 0; bucket < LENGTH; bucket += 1) {

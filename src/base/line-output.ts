@@ -17,8 +17,8 @@ export class LineOutput {
   #writing: Buffer | null = null;
   #dropped = 0;
   /**
-   * True if only a part of the current bytes was written, so the output may end in the middle of a line. If writing the
-   * rest fails, the next write starts with a line break.
+   * True after a partial write, when the output may end in the middle of a line. If writing the rest fails, the next
+   * write starts with a line break.
    */
   #lineIsOpen = false;
 
@@ -83,7 +83,7 @@ export class LineOutput {
   }
 }
 
-/** Keeps sockets from being garbage-collected, which would close their descriptors. */
+/** Keeps the sockets of `makeNonBlocking` from being garbage-collected, which would close their descriptors. */
 const sockets: { readonly descriptor: number; readonly socket: Socket }[] = [];
 
 function makeNonBlocking(descriptor: number): void {
@@ -96,9 +96,9 @@ function makeNonBlocking(descriptor: number): void {
 }
 
 /**
- * Makes standard output and standard error non-blocking again. Call it after starting a child process that inherits one
- * of them. For example, the process of esbuild 0.28 inherits standard error. Node.js switches a descriptor to blocking
- * mode when a child inherits it, and the switch affects the parent too.
+ * Makes standard output and standard error non-blocking again. When a child process inherits one of them, Node.js
+ * switches that output to blocking mode, for the parent too. So call this after starting such a child. An example is
+ * esbuild 0.28, which inherits standard error.
  */
 export function restoreNonBlocking(): void {
   for (const descriptor of new Set(sockets.map((it) => it.descriptor))) makeNonBlocking(descriptor);

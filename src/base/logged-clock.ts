@@ -40,7 +40,7 @@ export class LoggedClock {
    * agreed time at any later moment.
    */
   #offset = Number.NEGATIVE_INFINITY;
-  /** The highest `#offset` that the scribes' last reports allow. */
+  /** An upper limit for `#offset`, from the scribes' last reports: `TimeBounds.latest` minus `Clock.now`. */
   #latestOffset = Number.POSITIVE_INFINITY;
   /** The `Clock.now` of the last call of `bound`. */
   #boundedAt = 0;
@@ -67,8 +67,8 @@ export class LoggedClock {
   }
 
   /**
-   * Sets a timer on the injected `Clock`. Use it to wait until `now()` reaches some time: if a test moves the time
-   * forward, such a timer fires earlier too.
+   * Sets a timer on the injected `Clock`. Use it to wait until `now()` reaches some time. A test that moves the
+   * injected `Clock` forward then affects both `now()` and the timer.
    */
   readonly setTimer: Clock['setTimer'] = (millis, callback) => this.#clock.setTimer(millis, callback);
 
@@ -96,8 +96,8 @@ export class LoggedClock {
   }
 
   /**
-   * Moves this clock into the range that the scribes report, by as little as possible. A small step back is spread over
-   * time, because the reports may only have been delayed.
+   * Moves this clock into the range that the scribes report, by as little as possible. If this clock is ahead by at
+   * most MAX_DELAY_MILLIS, it is moved back gradually, over several calls.
    */
   bound({ earliest, latest }: TimeBounds): void {
     const at = this.#clock.now();

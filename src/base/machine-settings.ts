@@ -3,9 +3,10 @@
  *
  * A state machine must give the same results on every worker and in every replay, so it cannot read values from its
  * environment. Its settings are therefore stored with its code, and are included in the hash that identifies the code.
- * Equal settings must always have the same hash, or else every restart would look like a deploy of new code. This file
- * gives settings a canonical form: JSON without white space, with the keys of each object sorted. It refuses every
- * value that JSON would change or lose.
+ *
+ * Equal settings must always have the same hash, or else every restart would look like a deploy of new code. So this
+ * file gives settings a canonical form: JSON without white space, with the keys of each object sorted. Values that JSON
+ * would change or lose are refused.
  */
 import { ScriptoriumError } from './errors.ts';
 

@@ -21,7 +21,7 @@ export interface Rule {
 
 /**
  * Throws BAD_OPTION for an unknown, missing or malformed option. For nested options, `path` is the name of the
- * enclosing option. An error message then calls an inner option `path.name`.
+ * enclosing option. Error messages put it in front of the inner option's name, as in `outer.inner`.
  */
 export type OptionsCheck = (options: unknown, path?: string) => void;
 

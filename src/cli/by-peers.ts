@@ -31,9 +31,11 @@ type Given = Pick<Plan, 'peers' | 'listen'> &
   ({ readonly address: string | undefined } | { readonly advertise: string | undefined });
 
 /**
- * Starts the servers in `roles`, and resolves once they run. The promise `ended` in the result resolves on a stop
- * signal, or with the error if a server fails; pass it to `serve` (lifetime.ts). If a stop signal arrives before the
- * servers run, this function stops them and resolves with null.
+ * Starts the servers in `roles`, and resolves once they run. If a stop signal arrives before that, stops them and
+ * resolves with null.
+ *
+ * Pass the result's promise `ended` to `serve` (lifetime.ts). It resolves on a stop signal, or with the error of a
+ * server that has failed.
  */
 export async function startByPeers(
   given: Given,
@@ -44,8 +46,8 @@ export async function startByPeers(
   const [name, address] = 'address' in given ? ['--address', given.address] : ['--advertise', given.advertise];
   const secret = secretFile === undefined ? null : await Secret.read(secretFile);
   await waitForAddresses([listen, admin], log);
-  // In a container this may be PID 1, and Linux drops signals for which PID 1 has no handler. So install the handlers
-  // before the wait for the peers, which could otherwise not be interrupted.
+  // In a container this process may be PID 1, for which Linux drops every signal that has no handler. So install the
+  // handlers now, or nothing could interrupt the wait for the peers.
   const stopSignal = waitForStopSignal();
   const servers = await Servers.start({
     ...roles,

@@ -50,8 +50,8 @@ async function commandsFor(args: readonly string[], environment: NodeJS.ProcessE
 }
 
 /**
- * Runs the command in `args`, and resolves with the exit code. Errors are printed on standard error; an error without a
- * code is a bug in scriptorium, and is printed with its stack. Rejects only if a module cannot be loaded.
+ * Runs the command in `args`, and resolves with the exit code. Errors are printed on standard error. Any error other
+ * than a `ScriptoriumError` is a bug, and is printed with its stack. Rejects only if a module cannot be loaded.
  */
 export async function runCommandLine(args: readonly string[], environment: NodeJS.ProcessEnv): Promise<number> {
   watchOutput();

@@ -30,8 +30,8 @@ export const print = (text: string): void => {
 };
 
 /**
- * Makes standard output and standard error discard text instead of blocking when their pipe is full. The commands that
- * run a server call this, because a stalled reader of their output must not stop the server. All other commands block
+ * Makes standard output and standard error discard text instead of blocking when their pipe is full. Use this in
+ * commands that run a server, because a stalled reader of the output must not stop the server. All other commands block
  * as usual, so that no text is lost with `| less`.
  */
 export function printWithoutWaiting(): void {

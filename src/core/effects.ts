@@ -55,7 +55,7 @@ export type ScribeEvent =
   | LinkEvents[keyof LinkEvents]
   /** An append arrived, but is not stored: the journal is full (S27). It still shows that the leader is alive. */
   | { readonly kind: 'unstored'; readonly from: PeerKey; readonly message: Append }
-  /** All `Persist` records up to number `write` are durable. They are numbered from 1 at every start of the scribe. */
+  /** All `Persist` records up to number `write` are durable. The numbering begins at 1 whenever the scribe starts. */
   | { readonly kind: 'durable'; readonly write: number; readonly fsyncMicros: number }
   /** The journal cannot read the entries from index `from` to index `to` from disk (R29). */
   | { readonly kind: 'damaged'; readonly from: Index; readonly to: Index }
@@ -178,8 +178,8 @@ export interface WorkerEffects {
    */
   readonly outdatedBy: Index | null;
   /**
-   * True if the role, term, leader or configuration changed, or if the worker no longer expects to find a leader soon
-   * (`awaitsLeader`).
+   * True if the role, term, leader or configuration changed. Also true if the core's `awaitsLeader` became false, which
+   * means that the worker no longer expects to find a leader soon.
    */
   readonly changed: boolean;
 }
@@ -200,15 +200,15 @@ export interface WorkerOptions {
   readonly electionTimeoutMinMillis: number;
   readonly electionTimeoutMaxMillis: number;
   /**
-   * A worker without log entries waits up to this long for all scribes to answer its election probe, although a quorum
-   * would be enough. If disks have lost data, a scribe outside that quorum may be the only one that still has a
-   * committed entry (R31). Must be below the minimum election timeout. 0: no wait.
+   * How long a worker without log entries waits for all voters to answer its election probe, even if a quorum has
+   * answered. If disks have lost data, a scribe outside that quorum may be the only one that still has a committed
+   * entry (R31). Must be below the minimum election timeout. 0: no wait.
    */
   readonly hearingMillis: number;
   /**
-   * A candidate that knows no leader raises the term by a random amount from 1 to `termSpread`. Scribes restored from
-   * old copies may have forgotten the latest terms and their votes in them. A candidate that always added 1 could then
-   * win a term that another worker has already led (R2).
+   * A candidate that knows no leader raises the term by a random amount from 1 to `termSpread`. Scribes that were
+   * restored from old copies of their disks may have forgotten their latest terms and votes. If a candidate always
+   * added 1, these scribes could elect it for a term that another worker has already led (R2).
    */
   readonly termSpread: number;
   /** The lease that a leader requests from scribes, in milliseconds (R22). 0: every read asks a quorum. */
@@ -295,8 +295,8 @@ export interface FastPathProgress extends Pick<FastPathGrant, 'acknowledged' | '
   readonly durableWriteSequence: number;
   readonly appendedBytes: number;
   /**
-   * The last append that was accepted: two of its fields, and in `silentMillis` how long ago it arrived. Null if none
-   * was accepted since the last report.
+   * Describes the last append that was accepted. `commit` and `leaderTimeoutMillis` are copied from that append, and
+   * `silentMillis` is the time since it arrived. Null if no append was accepted since the last report.
    */
   readonly heard: {
     readonly commit: number;

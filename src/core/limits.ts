@@ -42,6 +42,6 @@ export const MAX_CATCH_UP_READS = 4;
 
 /**
  * A worker's memory counts as full when the state uses this fraction of it. The fraction is well below 1 because the
- * heap is measured only after a garbage collection, and up to half of the free memory may fill before the next one.
+ * heap is measured only after each garbage collection. Between two collections, up to half of the free memory may fill.
  */
 export const FULL_SHARE = 3 / 4;

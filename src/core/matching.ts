@@ -29,10 +29,10 @@ export function matchBatches(log: TermMap, prev: EntryId, batches: readonly Batc
   const through = batches.length === 0 ? prev.index : lastIndex(batches[batches.length - 1] as Batch);
   if (prev.index >= log.base.index && !log.holds(prev)) return { kind: 'conflict', hint: log.hintFor(prev) };
   for (const [position, batch] of batches.entries()) {
-    if (lastIndex(batch) <= log.base.index) continue; // dropped entries were committed, so the leader has the same ones
+    if (lastIndex(batch) <= log.base.index) continue; // compacted away, so committed: the leader has the same entries
     const term = log.termAt(batch.firstIndex);
     if (term === batch.term) continue; // same index and term: same batch, as a term has only one leader
-    // Terms never decrease in a leader's log. Ignore all batches of a message that breaks this rule.
+    // Terms never decrease in a leader's log. If this batch would make them decrease, ignore the whole append.
     if (!follows(log, batch)) return { kind: 'match', truncateFrom: null, fresh: [], through: prev.index };
     assert(batch.firstIndex > log.base.index, 'new entries lie after the start of the log');
     assert(batch.firstIndex <= log.tail.index + 1, 'new entries leave no gap in the log');

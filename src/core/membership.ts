@@ -58,8 +58,8 @@ const sameSet = (left: readonly ScribeMember[], right: readonly ScribeMember[]):
   left.length === right.length && left.every((member) => right.some((other) => sameMember(member, other)));
 
 /**
- * Compares quorum sizes, where undefined stands for `majority`. A majority never equals fixed sizes, not even 2 of 3,
- * because only a majority adapts when the number of scribes changes.
+ * Compares quorum sizes, where undefined stands for `majority`. `majority` differs even from fixed sizes of 2 out of 3
+ * scribes, because fixed sizes do not adapt when the number of scribes changes.
  */
 const sameQuorums = (left: Quorums | undefined, right: Quorums | undefined): boolean =>
   left?.commit === right?.commit && left?.vote === right?.vote;
@@ -152,8 +152,8 @@ function planArchive(configuration: Configuration, archive: ArchiveSetting | nul
 
 /**
  * Plans a change of the cold mark, `coldThrough`. Scribes may delete the data blobs whose ids are at most this mark,
- * because the archive holds them. The mark may move even during a change of the voters. Such a change can take hours,
- * and the disks could fill up if the mark had to wait for it.
+ * because the archive holds them. The mark may move even while the voters are changing. A change of the voters can take
+ * hours, and the disks could fill up if the mark had to wait that long.
  */
 function planEviction(configuration: Configuration, archive: ArchiveSetting | null, coldThrough: number): Plan {
   if (!keepsStore(configuration, archive)) return refused('the cluster now uses a different archive');

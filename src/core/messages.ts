@@ -136,8 +136,9 @@ export interface CommitConflict {
 
 /**
  * Asks a scribe for its durable entries after `prev`, up to the entry `asOf`, or up to the end if `asOf` is null. The
- * scribe sends entries only if its log contains both. If it contains `prev`, the entries continue the reader's log
- * (R6). If it contains `asOf`, they come from the log that the reader wants, not from another leader's log (R16).
+ * scribe sends entries only if its log contains both of these:
+ * - `prev`, which proves that the entries continue the reader's log (R6);
+ * - `asOf`, if given, which proves that the entries are from the log that the reader wants, not another leader's (R16).
  */
 export interface Read {
   readonly kind: 'read';
@@ -153,7 +154,7 @@ export interface ReadReply {
   readonly kind: 'readReply';
   readonly request: number;
   /**
-   * - `entries`: `batches` follow `prev`, and are empty if the log ends there. The first batch may also contain `prev`.
+   * - `entries`: `batches` has the entries after `prev`, if there are any. The first batch may include `prev` itself.
    * - `conflict`: the scribe's log does not contain `prev`. Retry from `hint`.
    * - `gone`: the entries were dropped from the start of the log.
    * - `unable`: the scribe cannot answer now, for example because it is busy, or its log does not contain `asOf`.
@@ -190,8 +191,9 @@ export interface Fetch {
 export interface ConfigurationNotice {
   readonly kind: 'configurationNotice';
   /**
-   * A scribe keeps the notice with the highest term. A leader sends its own term. Any other worker sends the term of
-   * the configuration's entry, or repeats the term that the scribe has reported.
+   * Of several notices, a scribe keeps the one with the highest `term`. The value depends on the sender:
+   * - The leader sends its own term.
+   * - Any other worker sends the term of the configuration's log entry, or the term in the scribe's probe reply.
    */
   readonly term: Term;
   readonly configuration: LoggedConfiguration;

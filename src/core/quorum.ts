@@ -117,8 +117,8 @@ export const membersOf = (configuration: Configuration): readonly ScribeMember[]
     : distinct([...votersOf(configuration), ...configuration.target.scribes]);
 
 /**
- * Returns the addresses of all members other than the scribe `storageUuid`. The scribe's own address is left out even
- * if a second member is listed with it. Such a member is the old disk that this scribe replaces.
+ * Returns the addresses of all members other than the scribe `storageUuid`. While a scribe replaces an old disk, both
+ * may be listed with the same address. That address is left out in this case too.
  */
 export function peerAddressesOf(configuration: Configuration, storageUuid: StorageUuid): readonly string[] {
   const members = membersOf(configuration);

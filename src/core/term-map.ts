@@ -89,9 +89,10 @@ export class TermMap {
 
   /**
    * Returns the index from which to truncate this log, so that nothing in it contradicts the entry `{ index, term }` of
-   * another log. An entry of this log counts as contradicting if its term is above `term`, or if its index is at least
-   * `index`. The result is the first index of the first run that has such an entry. Returns null if no run has one, or
-   * if this log contains the given entry.
+   * another log. Returns null if this log contains that entry, or if nothing contradicts it.
+   *
+   * An entry contradicts the given one if its term is above `term`, or if its index is at least `index`. Whole runs are
+   * truncated, so the result is the start of the first run with a contradicting entry.
    */
   firstAgainst({ index, term }: EntryId): Index | null {
     const found = this.#runs.find(

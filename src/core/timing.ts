@@ -21,8 +21,8 @@ export const ELECTION_TIMEOUT_MILLIS = 300;
 export const ELECTION_TIMEOUT_BOUNDS: Bounds = { min: 100, max: MAX_LEADER_TIMEOUT_MILLIS };
 export const HEARTBEAT_BOUNDS: Bounds = { min: 10, max: MAX_LEADER_TIMEOUT_MILLIS / 3 };
 /**
- * An election timeout is 5 heartbeat intervals by default. It must be at least 3, so that one heartbeat can be lost and
- * the next can be late without causing an election.
+ * An election timeout is 5 heartbeat intervals by default. It must be at least 3 intervals, so that one heartbeat can
+ * be lost and the next can be late without causing an election.
  */
 const HEARTBEATS = 5;
 const MIN_HEARTBEATS = 3;
@@ -51,7 +51,7 @@ export interface WorkerTiming {
 /**
  * Checks a scribe's timing options, and fills in the defaults.
  * @param term - The term on the scribe's disk. A starting scribe must assume that it granted a lease just before it
- * stopped (R10). A scribe that is still in term 1 cannot have granted one, because no worker leads in that term.
+ * stopped (R10), unless this is still FIRST_TERM. That term has no leader to which a lease could have been granted.
  */
 export function scribeTiming(settings: ScribeTiming, term: Term): ScribeOptions {
   return {

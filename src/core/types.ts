@@ -76,16 +76,16 @@ export const isLoad = (kind: BatchKind): boolean => kind === 'command' || kind =
 /** Identifies the code of a state machine. */
 export interface MachineCode {
   /**
-   * The file from which the bundle was made. It appears in messages, and helps to find the file for a code upgrade. It
-   * is not part of the code's identity. For an engine or a built-in state machine, this is its name.
+   * The name of the file from which the bundle was made, or the name of an engine or a built-in state machine. The name
+   * appears in messages, and helps to find the file for a code upgrade. It is not part of the code's identity.
    */
   readonly file: string;
   /** The hash of the code's bundle, or a value that is derived from the code's version: 32 hex digits. */
   readonly hash: string;
   /**
-   * Set if an operator has upgraded to this code by hand. It lists the versions of the code that the operator has
-   * replaced. Normally a worker automatically deploys the code that it was started with. It does not deploy code that
-   * is in this list, because that would undo the operator's upgrade.
+   * The versions of the code that an operator has replaced by hand. Set only if an operator has upgraded to this code.
+   * Normally, a worker automatically deploys the code that it was started with. If the worker's code is in this list,
+   * the worker does not deploy it, because that would undo the operator's upgrade.
    */
   readonly overrides?: readonly MachineCode[];
 }
@@ -116,9 +116,9 @@ export type ReplayNote =
    */
   | { readonly kind: 'stateHash'; readonly index: Index; readonly results: number; readonly digest: string | null }
   /**
-   * Logged around a change of leader, if the new leader may run another major version of Node.js than the old leader.
-   * The new version might compute different results from the old entries. So workers on the new version must restore
-   * the snapshot at `index` instead of replaying up to there.
+   * Tells workers to restore the snapshot at `index` instead of replaying the entries up to `index`. Logged around a
+   * change of leader, if the old and the new leader may run different major versions of Node.js. It concerns only the
+   * workers on the new version, which might compute other results from those entries than the old leader did.
    */
   | { readonly kind: 'snapshot'; readonly index: Index }
   /** The state hash of an engine: hashes of part of its state before this entry, in the engine's own format. */
@@ -126,7 +126,7 @@ export type ReplayNote =
 
 /** Marks the place in a log where a restore or a recovery has started a new cluster from an old cluster's history. */
 export interface RestoreMark {
-  /** The last entry taken from the old cluster. Its later entries are lost, although clients may have seen them. */
+  /** The last entry taken from the old cluster. All entries after it are lost, although clients may have seen them. */
   readonly lastIndex: Index;
   /** True if nothing may expire and no timer may fire until the operator releases the hold. */
   readonly holds: boolean;
@@ -142,9 +142,10 @@ export const ANY_HASH = '0'.repeat(32);
 export const isNamingCommand = ({ from }: CodeUpgrade): boolean => from.hash === ANY_HASH;
 
 /**
- * How much memory a state machine's state uses. There are two limits: that of the JavaScript heap, and that of the
- * container. The fields describe whichever limit is closer to being reached. For the container's limit, the memory
- * needed also includes the rest of the process, and the copy of the state that a snapshot requires.
+ * How much memory a state machine's state uses. The fields describe whichever of two limits is closer to being reached:
+ * - The limit of the JavaScript heap.
+ * - The limit of the container. It must also cover the rest of the process, and the copy of the state that a snapshot
+ *   requires.
  */
 export interface MemoryUse {
   /** The fraction of `limitBytes` that is needed. The state machine dies shortly before this reaches 1. */
@@ -248,8 +249,8 @@ export interface Configuration extends Voters {
    */
   readonly hadArchive?: true;
   /**
-   * Set after a restore or a recovery, until an archive is configured. Servers with a protocol version below 19 cannot
-   * read the `RestoreMark` in the log. This flag keeps them out of the cluster, as `archive` does once it is set.
+   * Set after a restore or a recovery, to keep servers with a protocol version below 19 out of the cluster. They cannot
+   * read the `RestoreMark` in the log. The flag is not needed once `archive` is set, which also keeps them out.
    */
   readonly wasRestored?: true;
 }

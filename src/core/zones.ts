@@ -1,7 +1,7 @@
 /**
  * Works out what the loss of one zone would do to the scribes' quorums. A zone is a label for servers that can fail
- * together. A quorum counts scribes, regardless of their zones. Zones are used only to refuse or report a risky set of
- * scribes, and to prefer a safer one.
+ * together. Zones do not affect how a quorum is counted. They are used only to refuse or report a risky choice of
+ * scribes, and to prefer a safer choice.
  */
 import { type MembershipChange, planChange } from './membership.ts';
 import { quorumsOf } from './quorum.ts';
@@ -51,8 +51,8 @@ export function describeRisk(voters: Voters, { zone, scribes, commitsAlone }: Zo
 
 /**
  * Returns a text that says how `change` would make the loss of a zone worse than it is now, or null if it would not.
- * An existing risk that does not grow is accepted, so that a bad layout can be fixed step by step. Adding a scribe
- * without a label to scribes that have labels counts as worse, because it may share a zone with any of them.
+ * An existing risk that does not grow is accepted, so that a bad layout can be fixed step by step. If the current
+ * scribes have zone labels, adding an unlabelled scribe counts as worse, because it may share a zone with any of them.
  *
  * Also returns null if the change is already done, or would be refused for another reason.
  */

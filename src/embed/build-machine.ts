@@ -23,13 +23,13 @@ export interface BuildMachineResult {
 }
 
 /**
- * Bundles a state machine with all its imports, like `scriptorium build`. Writes a module of plain data, with type
- * declarations beside it. An application imports that module in place of the source, and then needs no bundler at run
- * time. Files from an earlier build are replaced, but no other file is overwritten.
+ * Bundles a state machine with all its imports, like `scriptorium build`. Writes a module that holds the bundle as
+ * data, and type declarations for that module. An application imports the built module in place of the source, and then
+ * needs no bundler at run time. Files from an earlier build are replaced, but no other file is overwritten.
  * @example
  *   await buildMachine({ module: 'src/seats.ts', out: 'src/seats.built.js' });
- * @throws BAD_OPTION for a wrong option, if the machine is not in a module of its own, or if it accesses its
- * environment, such as `process.env`. STATE_MACHINE_FAILED if a file of the module is missing or has an error.
+ * @throws BAD_OPTION if an option is wrong, if the machine is not in a module of its own, or if the machine accesses
+ * its environment, such as `process.env`. STATE_MACHINE_FAILED if a file of the module is missing or has an error.
  */
 export async function buildMachine(options: BuildMachineOptions): Promise<BuildMachineResult> {
   // Bundlers cannot follow this import, so the build code does not end up in an application's bundle.

@@ -155,8 +155,8 @@ export class Servers {
   /** `host:port` at which other nodes reach these servers. For a worker without an address, empty until it starts. */
   address: string;
   /**
-   * The most recent TLS credentials. The first ones are made before the cluster's id is known, and so name no cluster.
-   * They are replaced with the scribe's credentials when the scribe starts, and with the worker's when that starts.
+   * The TLS credentials that were made last. Until the cluster's id is known, they name no cluster. Each server that
+   * starts replaces them with its own.
    */
   security: Security = LOOPBACK_ONLY;
   /** Resolves when all servers run. Rejects with the error that `failed` reports, or with CLOSED after `stop`. */
@@ -286,11 +286,11 @@ export class Servers {
     this.security = await peering.securityOf({ clusterId: NO_CLUSTER, role: 'scribe', id: own.scribeId }, hosts);
     const localVolume = { ...role, own, listen };
     // A blank scribe without peers would form a new cluster alone. But it may be a wiped member of an existing cluster,
-    // whose peers were omitted by mistake. `mayBeMissed` marks this case: the old cluster may be missing this scribe.
-    // `form` then first waits until no server of an existing cluster has connected for a while.
+    // started without its peers by mistake. In this case (`mayBeMissed`), `form` waits until no server of an existing
+    // cluster has connected for a while.
     //
-    // If this process runs no worker, the operator can skip the wait by listing the scribe itself as a peer. The
-    // workers run in other processes and keep connecting for the old cluster, so the wait would otherwise never end.
+    // If the workers run in other processes, those of the old cluster keep connecting, and that wait never ends. So in
+    // a process without a worker, the operator can skip the wait by listing the scribe as its own peer.
     const isAlone = (this.#plan.worker === null ? this.#plan.peers : peering.others).length === 0;
     const mayBeMissed = given !== undefined && isAlone && peering.secret !== null;
     let formatted = await readVolume(role);

@@ -150,7 +150,7 @@ export class Callee {
     const deadlineMillis = await caughtUp(options);
     const end = systemClock.now() + deadlineMillis;
     await servers.worker?.ready({ ...options, deadlineMillis });
-    // `worker.ready` can take long, and the node may have fallen behind in the meantime. So wait for it once more.
+    // `worker.ready` can take long, and the node may have fallen behind meanwhile. So wait again until it is caught up.
     await caughtUp({ ...options, deadlineMillis: Math.max(1, Math.ceil(end - systemClock.now())) });
   }
 

@@ -1,7 +1,7 @@
 /**
- * The first phase of `node.stop()`: ends the application's long-running loops, such as consumers, and waits for them
- * and for all unanswered calls. It then closes the `Caller`, which sends the application's calls to the node's thread,
- * so that further calls are refused.
+ * The first phase of `node.stop()`. It ends the application's long-running loops, such as consumers, and waits for them
+ * and for all unanswered calls. It then closes the `Caller`, the object that sends the application's calls to the
+ * node's thread. From then on, calls are refused.
  */
 import { setStallAwareTimeout, systemClock } from '../base/clock.ts';
 import type { Caller } from './channel/caller.ts';

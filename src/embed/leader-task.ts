@@ -57,9 +57,9 @@ export class LeaderTask {
   }
 
   /**
-   * Calls the task, and reports an error if the task keeps running after an abort. That is harmful in two ways. The
-   * task may run at the same time as the task on the new leader. And until it ends, this node cannot call the task
-   * again, even if it leads in a later term.
+   * Calls the task, and reports an error if the task keeps running after an abort. Such a task is harmful in two ways:
+   * - It may overlap with the same task on the new leader.
+   * - Until it ends, this node cannot call the task again, even if the node leads in a later term.
    */
   async #call(signal: AbortSignal, term: number): Promise<void> {
     const task = this.#task;

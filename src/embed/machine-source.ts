@@ -23,8 +23,8 @@ export async function sourceOf(machine: unknown, secret?: unknown, settings?: un
   // Only a built-in state machine has the option `version`. Such a machine is not bundled.
   if (options.version !== undefined && encodeSettings(settings) !== undefined)
     throw new ScriptoriumError('BAD_OPTION', `the state machine "${options.name}" takes no settings; leave them out`);
-  // If the application was built with a bundler, its copy of NAMED_LOGS is no longer beside the state machine's module,
-  // and so has a wrong module URL. Use the URL from the installed package.
+  // NAMED_LOGS finds its module relative to its own file. If the application has bundled a copy of NAMED_LOGS, that
+  // copy has a wrong module URL. So use the URL from the installed package.
   if (options.name === NAMED_LOGS.name && options.version === NAMED_LOGS.version)
     return { ...options, module: NAMED_LOGS.module };
   if (options.version !== undefined && options.module instanceof URL) return options;

@@ -36,7 +36,7 @@ export interface ThreadData {
 interface Observer {
   /** Called when the leader, the members or the alarms have changed. */
   viewed(view: View): void;
-  /** Called at most once, when the node has failed. The thread then exits without a call of `stop`. */
+  /** Called at most once, when the node has failed. The thread then exits by itself. */
   failed(error: Error): void;
 }
 
@@ -47,7 +47,7 @@ interface Observer {
  */
 const INHERITED_FLAGS =
   /^--(preserve-symlinks|enable-source-maps|no-warnings|dns-result-order=|experimental-sqlite|(cpu|heap)-prof($|.*=))/;
-/** The thread is terminated if it takes longer than this to stop. A worker's final snapshot may take 25 s. */
+/** The thread is terminated if it takes longer than this to stop. Leaves time for a final snapshot of up to 25 s. */
 const STOP_MILLIS = 40_000;
 
 export class NodeThread {

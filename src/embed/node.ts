@@ -177,7 +177,7 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
   async ready(options: CallOptions = NO_OPTIONS): Promise<void> {
     checkCallOptions(options);
     const { signal, deadlineMillis } = options;
-    // `stop` waits for calls in flight, so it must abort this call, which may be waiting for peers that never start.
+    // Abort this call when the node stops. It may be waiting for peers that never start, and `stop` would wait for it.
     const own = new AbortController();
     const abort = (): void => own.abort(signal?.reason);
     const releases = [onAbort(signal, abort), this.onStop(abort)];
@@ -266,10 +266,13 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
   }
 
   /**
-   * Stops the node. First it ends the running loops of `work()`, `consume()`, `follow()`, `watch` and `whileLeader()`
-   * without an error. It waits for their handlers, which may still make calls, and for the calls in flight. Then it
-   * refuses new calls with CLOSED, and transfers leadership if it leads. If no other node takes over, this node spends
-   * up to 25 s on taking a snapshot before it stops. The port and the directory are free when the promise resolves.
+   * Stops the node in these steps:
+   * 1. Ends the running loops of `work()`, `consume()`, `follow()`, `watch` and `whileLeader()` without an error.
+   * 2. Waits for their handlers, which may still make calls, and for the calls in flight.
+   * 3. Refuses new calls with CLOSED.
+   * 4. Transfers leadership, if this node leads. If no other node takes over, spends up to 25 s on taking a snapshot.
+   *
+   * The port and the directory are free when the promise resolves.
    * @example process.once('SIGTERM', () => node.stop());
    * @throws BAD_OPTION.
    */

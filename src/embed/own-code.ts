@@ -43,9 +43,9 @@ export async function ownCodeRuns(servers: Servers): Promise<void> {
   await servers.until(() => {
     if (systemClock.now() >= end || !canDeployAlone(servers)) return true;
     if (servers.whyNotReady() !== null) return false;
-    // The worker knows whether a deploy is needed only once it has applied the log (`isCurrent`). After that, wait only
-    // while the deploy is pending, which is when `deploy?.refusal` is null. That value is a string if the deploy was
-    // refused, and undefined if no deploy is needed.
+    // Wait until the worker has applied the log (`isCurrent`), because only then does it know whether it must deploy.
+    // `deploy?.refusal` is then null while the deploy is pending, a string if the deploy was refused, and undefined if
+    // no deploy is needed.
     const { worker } = servers;
     return worker === null || (worker.summary.isCurrent && worker.status().deploy?.refusal !== null);
   });

@@ -26,7 +26,7 @@ import type { NodeSettings } from './settings.ts';
 
 export type { NodeSettings, Servers };
 
-/** How error messages spell the options. The command line produces the same messages with the names of its flags. */
+/** How error messages spell the options of `startNode`. The command line has its own table, with its flags. */
 const NAMES: OptionNames = {
   directory: 'directory',
   address: 'address',
@@ -44,7 +44,7 @@ const checkSettings = optionsCheck<NodeSettings>({
   address: ADDRESS,
   listen: ADDRESS,
   peers: arrayOf('an array of host:port', ADDRESS),
-  secret: ANYTHING, // checked later, because the error message of a rule would quote the secret
+  secret: ANYTHING, // `Secret.from` checks it; a rule's error message would reveal the secret
   roles: arrayOf("['scribe'], ['worker'] or both", oneOf('scribe', 'worker'), 1),
   machine: ANYTHING,
   archive: ARCHIVE,

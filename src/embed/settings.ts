@@ -33,8 +33,8 @@ export interface NodeSettings
    */
   readonly listen?: string | undefined;
   /**
-   * The addresses of all nodes that have a scribe. This node's own address is optional. All these nodes must be running
-   * for the cluster to form at its first start. To grow the cluster, start all nodes with the longer list.
+   * The addresses of all nodes that have a scribe. You may leave out this node's own address. The cluster first forms
+   * only when all nodes with a scribe are running. To grow the cluster, start all nodes with the longer list.
    * @defaultValue none: a cluster of one
    */
   readonly peers?: readonly string[] | undefined;
@@ -61,9 +61,9 @@ export interface NodeSettings
    */
   readonly archive?: ArchiveOptions | undefined;
   /**
-   * Confirms that a new, empty cluster is wanted although `archive` holds the data of earlier clusters. List the ids of
-   * those clusters. Without this option, the new cluster refuses to start, because its empty disks may mean that the
-   * data was lost and must be restored.
+   * The ids of the earlier clusters whose data `archive` holds. Listing them confirms that you want a new, empty
+   * cluster. Otherwise the new cluster refuses to start, because empty disks beside such an archive may mean that data
+   * was lost and must be restored.
    */
   readonly startEmptyBeside?: readonly string[] | undefined;
   /**

@@ -38,9 +38,11 @@ export interface NodeOptions<Of extends MachineType = MachineType> extends Omit<
 
 /**
  * Starts a scribe and a worker in a thread of this process. The same call forms a cluster, joins it, restarts a node,
- * or replaces a lost disk. It resolves once the port listens, and does not wait for peers. `node.ready()` waits for the
- * peers, and so does each command or query, until its deadline. If a node without peers is restarted with new code,
- * `startNode` first waits up to 30 s for that code to be deployed.
+ * or replaces a lost disk.
+ *
+ * `startNode` resolves once the port listens, and does not wait for peers. To wait for them, call `node.ready()`. A
+ * command or query also waits for them, until its deadline. If a node without peers is restarted with new code,
+ * `startNode` waits up to 30 s for that code to be deployed before it resolves.
  * @example
  *   const node = await startNode({ directory: 'data', address: '127.0.0.1:7100', machine });
  *   await node.commands.hold({ seat: 'A1', user: 'ada' });

@@ -42,8 +42,9 @@ async function start(): Promise<Servers> {
 /**
  * Loads the state machine once in a temporary thread, so that `startNode` rejects if the machine refuses its settings.
  * The worker would find the problem too late: it loads the machine only after it has found its peers, and by then
- * `startNode` may have resolved. The check is skipped if no settings are given and the word "settings" does not occur
- * in the code.
+ * `startNode` may have resolved.
+ *
+ * The check is skipped if the bundle has no settings, and its code does not contain the word "settings".
  */
 async function checkSettings(machine: MachineOptions, bundle: Bundle): Promise<void> {
   if (bundle.settings === undefined && !/\bsettings\b/.test(bundle.text)) return;

@@ -1,6 +1,6 @@
 /**
- * Implements `node.ready()` for a caller that gives no deadline. It then waits indefinitely. A default deadline would
- * be harmful: an application that gave up would exit, and its peers may need its vote to become ready themselves.
+ * Implements `node.ready()` without a deadline, which waits indefinitely. A default deadline would be harmful: an
+ * application that gave up would exit, although its peers may need its vote to become ready themselves.
  */
 import { isScriptoriumError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';

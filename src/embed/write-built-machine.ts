@@ -38,8 +38,8 @@ export async function writeBuiltMachine(options: BuildMachineOptions): Promise<B
     refuseToReplace(declarations);
 
   const bundle = await bundleModule(pathToFileURL(source));
-  // Notice a wrong file before it is deployed. A build does not run the module, so only its text can be checked: it
-  // must have a default export, or use one of scriptorium's runtimes for state machines, as a typed machine does.
+  // Refuse a module without a state machine now, before it is deployed. A build does not run the module, so it can only
+  // check the text. That must have a default export, or use one of scriptorium's runtimes, as a typed machine does.
   if ((await runtimeOf(bundle)) === null && !DEFAULT_EXPORT.test(bundle.text))
     throw new ScriptoriumError('BAD_OPTION', `${source} has no state machine; specify the module that exports yours`);
   await mkdir(dirname(out), { recursive: true });
@@ -49,8 +49,8 @@ export async function writeBuiltMachine(options: BuildMachineOptions): Promise<B
 }
 
 /**
- * Returns the text of the declaration file. `source` is the machine's path relative to that file. A source such as
- * `seats.ts` is imported as `seats.js`, because TypeScript resolves that form under all compiler settings.
+ * Returns the text of the declaration file. `source` is the path of the machine's module, relative to that file. The
+ * text imports `seats.ts` as `seats.js`, because TypeScript resolves that form under all compiler settings.
  */
 function printDeclarations(source: string): string {
   const specifier = `${source.startsWith('../') ? '' : './'}${source.replace(/\.([cm]?)tsx?$/, '.$1js')}`;

@@ -3,12 +3,14 @@ import { readFileSync } from 'node:fs';
 
 /**
  * The fraction of the available file descriptors that each port of a process may use. The fractions add up to 1, so a
- * flood on one port cannot starve another. `links` is the port of the cluster's own protocol. `protocol` is the port on
- * which a worker serves an application's protocol, such as Redis or HTTP. `admin` serves metrics and health checks.
+ * flood on one port cannot starve another.
+ * - `links`: the port of the cluster's own protocol.
+ * - `protocol`: the port on which a worker serves an application's protocol, such as Redis or HTTP.
+ * - `admin`: the port for metrics and health checks.
  */
 const SHARES = { links: 1 / 2, protocol: 3 / 8, admin: 1 / 8 } as const;
 
-/** By default, files and outgoing links get a reserve of half of all file descriptors, up to this number. */
+/** By default, half of all file descriptors are reserved for files and outgoing links, but at most this many. */
 const MAX_RESERVE = 1024;
 export const MIN_CONNECTIONS = 4;
 

@@ -26,8 +26,8 @@ export function fetchListener(answer: Answer): (incoming: IncomingMessage, outgo
     {
       // Do not replace the global `Request` and `Response`: this code may run inside a user's application.
       overrideGlobalObjects: false,
-      // If this option is on and the handler answers without reading the request's body, the library resets the
-      // connection when the body takes more than half a second to arrive. The client would then lose the response.
+      // With this option on, the library resets the connection if an unread request body is still arriving half a
+      // second after the answer. The client would then lose the response.
       autoCleanupIncoming: false,
       // The host for the URL of a request without a `Host` header, which HTTP/1.0 allows.
       hostname: 'localhost',

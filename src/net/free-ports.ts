@@ -29,9 +29,11 @@ async function isFree(port: number): Promise<boolean> {
 const blockAt = (first: number): number[] => Array.from({ length: BLOCK_PORTS }, (_, offset) => first + offset);
 
 /**
- * Reserves a block of 100 adjacent free ports until this process exits, and returns the first port. A port looks free
- * while its server is down, so a lock keeps other processes from taking the block. The lock is a listening Unix socket
- * that is named after the block. Its name is in the abstract namespace, so the kernel frees it when the process exits.
+ * Reserves a block of 100 adjacent free ports until this process exits, and returns the first port.
+ *
+ * A port looks free while its server is down, so a lock is needed to keep other processes from taking the block. The
+ * lock is a listening Unix socket that is named after the block. The name is in Linux's abstract namespace, so the
+ * kernel releases the lock when the process exits.
  */
 export async function reservePortBlock(): Promise<number> {
   const end = Number(readFileSync(EPHEMERAL, 'utf8').split(/\s+/)[0]);

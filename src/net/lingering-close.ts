@@ -26,9 +26,10 @@ export function endGently(socket: Duplex): void {
 }
 
 /**
- * Resolves when all `sockets` of a stopping server are closed. The code that serves a socket must end it after the last
- * reply. A client's connection pool may never close its own side, so this function destroys a socket once the reply is
- * sent and the client has been silent for half a second. After 10 s it destroys all remaining sockets.
+ * Resolves when all `sockets` of a stopping server are closed. The code that serves a socket must call its `end` after
+ * the last reply. A client's connection pool may never close the client's side, so this function destroys sockets:
+ * - each socket, once its last reply is sent and the client has been silent for half a second;
+ * - all remaining sockets after 10 s.
  */
 export async function allClosed(sockets: Iterable<Socket>): Promise<void> {
   const open = [...sockets].filter((socket) => !socket.destroyed);

@@ -66,8 +66,8 @@ export interface PortOptions {
    */
   connectedNatively?(socket: NativeTlsSocket, name: CertifiedName | null): void;
   /**
-   * Called for a new connection when the port is full. The connection is left open for this function to close. With
-   * TLS, this function is never called.
+   * Called for a new connection when the port is full. The function must close the connection. It is never called on a
+   * port with TLS.
    */
   full?(socket: Socket): void;
   /**
@@ -298,8 +298,8 @@ class SecurePort {
     const below = this.below(socket);
     if (below !== undefined) this.#handshakes.leave(below);
     // `authorized` does not prove that the caller has a certificate: it is true for a resumed TLS session even if the
-    // original session had none. So the certificate is checked too. It is fetched only once, because only the first
-    // call of `getPeerX509Certificate` includes the issuers.
+    // original session had no certificate. So check the certificate too. Call `getPeerX509Certificate` only once,
+    // because only its first result includes the issuers.
     const certificate = socket.getPeerX509Certificate();
     const isUnauthenticated = isOpen && (!socket.authorized || certificate === undefined);
     let name: CertifiedName | null = null;

@@ -14,9 +14,9 @@ const TICK_MILLIS = 100;
 /** If the process was not seen running for longer than this, it has stalled. */
 const STALL_MILLIS = 500;
 /**
- * After a stall, requests count as possibly old until the process has caught up. It has caught up when this many turns
- * of the event loop in a row were "quiet": they brought no request. The number is high because new connections may have
- * queued up during the stall, and Node.js accepts only one of them per turn.
+ * After a stall, requests count as possibly old until the process has caught up. It has caught up after this many
+ * "quiet" turns of the event loop in a row. A turn is quiet if it brings no request. The number is high because new
+ * connections may have queued up during the stall, and Node.js accepts only one connection per turn.
  */
 const QUIET_TURNS = 64;
 /** Catching up ends after this time at the latest, because a busy server never has enough quiet turns. */

@@ -13,8 +13,8 @@ export interface Security {
   /** True if this process is a scribe or a worker. Other servers then exempt its links from the limits for clients. */
   readonly isServer?: boolean;
   /**
-   * True for an application's long-lived client or change feed. Servers reserve some of their incoming links for
-   * operators, and such a caller must not use those links.
+   * True for an application's long-lived client or change feed. Such a caller must not use the incoming links that
+   * servers reserve for operators.
    * @internal
    */
   readonly isApplication?: boolean;
@@ -32,8 +32,8 @@ export interface Access {
   /** The caller's zone. Blobs are read from scribes in the same zone, as long as those answer fast enough. */
   readonly zone?: string | undefined;
   /**
-   * Called with the cluster id of each server that answers. Throws WRONG_CLUSTER to refuse the server. A caller that
-   * knows no cluster id uses this to accept only the cluster of the first server that answers (see `firstCluster`).
+   * Called with the cluster id of each server that answers. Throws WRONG_CLUSTER to refuse the server. This is for
+   * callers that know no cluster id: they accept the first id that they see, and refuse any other (see `firstCluster`).
    */
   keepTo?(clusterId: string): void;
 }

@@ -35,8 +35,10 @@ export interface InspectReport {
   /** Log entries that the disk cannot read back. The list is empty if the directory cannot be opened. */
   readonly damage: readonly DamagedRange[];
   /**
-   * Whether the directory can be opened. `clean`: it can. `torn`: it can, but opening drops unfinished writes, which
-   * were never acknowledged. `refused`: it cannot, and `failure` says why.
+   * Whether the directory can be opened:
+   * - `clean`: it can.
+   * - `torn`: it can, but opening drops unfinished writes, which were never acknowledged.
+   * - `refused`: it cannot, and `failure` says why.
    */
   readonly verdict: 'clean' | 'torn' | 'refused';
   /** The error that prevents opening the directory, with file and offset if known; null if opening is possible. */
@@ -72,9 +74,8 @@ function toLogs(logs: NativeInspection['logs']): InspectedLog[] {
 /** Rewrites a cut so that losses in hidden logs appear as losses in the snapshots of the user's logs. */
 function toCut({ keeps, loses, ...place }: Cut): Cut {
   const visible = (sublogs: readonly number[]): number[] => sublogs.filter((sublog) => !isHidden(sublog));
-  // A snapshot becomes valid when the "value" of its hidden log, a small piece of metadata, is written
-  // (log-snapshots.ts). If the cut loses that value, the snapshot is lost, even if all its pieces survive. Report such
-  // a loss as the empty range from 0 to 0.
+  // A snapshot becomes valid when its location is written to the hidden log's metadata, the log's "value". If the cut
+  // loses that write, the snapshot is lost, even if all its entries survive. Report such a loss as the range 0 to 0.
   const unswitched = loses.values
     .filter((sublog) => isHidden(sublog) && !loses.batches.some((range) => range.sublog === sublog))
     .map((sublog) => ({ sublog, from: 0, to: 0 }));

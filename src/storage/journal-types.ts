@@ -65,8 +65,8 @@ export interface WriteOptions {
    */
   readonly lingerBytes?: number;
   /**
-   * Bytes of recent blocks that are cached in memory for fast reads: up to 1 GiB. If this many bytes are written
-   * without any read, caching pauses until the next read.
+   * Bytes of recent blocks that are cached in memory for fast reads: up to 1 GiB. If a whole cache's worth of bytes is
+   * written without any read, caching pauses until the next read.
    * @defaultValue 8 MiB
    */
   readonly windowBytes?: number;

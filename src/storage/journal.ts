@@ -128,13 +128,14 @@ export class Journal {
 
   /**
    * Starts the fast path: a native thread stores and answers the leader's appends from one link, without JavaScript.
-   * The thread's permission to do so, the grant, ends after `validMillis`, or when an append would leave less than
-   * `headroomBytes` free. Returns false if the thread cannot take over the link now. Throws RESOURCE_EXHAUSTED if the
-   * thread cannot start.
+   * Returns false if the thread cannot take over the link now. Throws RESOURCE_EXHAUSTED if the thread cannot start.
    *
    * Until `revokeFastPath`, the caller must not change the log to which the thread appends, and must not expect
-   * `onDurable` calls for the thread's records. When the thread cannot continue, it calls `onHandedBack`, and the
-   * caller must revoke the grant.
+   * `onDurable` calls for the thread's records.
+   * @param grant - The thread's permission to handle appends.
+   * @param validMillis - The grant ends after this time.
+   * @param headroomBytes - The grant also ends when an append would leave less room than this in the journal.
+   * @param onHandedBack - Called when the thread cannot continue. The caller must then call `revokeFastPath`.
    */
   grantFastPath(
     { links, id }: NativeLink,
@@ -245,9 +246,9 @@ export class Journal {
   }
 
   /**
-   * Frees more disk space, by lowering the threshold for compacting the segments that are full at this time. Normally a
-   * segment is compacted only if that frees four times as many bytes as it copies. For these segments, it is enough to
-   * free more bytes than are copied. The compaction runs in the background.
+   * Frees more disk space, by compacting the segments that are full now more eagerly. Normally a segment is compacted
+   * only if that frees four times as many bytes as it copies. These segments are compacted as soon as that frees more
+   * bytes than it copies. The compaction runs in the background.
    */
   reclaim(): void {
     translateErrors(() => this.#native.reclaim());

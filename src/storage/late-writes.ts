@@ -1,7 +1,7 @@
 /**
- * A killed process may leave unfinished disk writes in the kernel. They could overwrite data that the next process
- * writes (native/recovery/late_writes.h). So the native code refuses to open the directory while such writes exist, and
- * this module retries until they have finished.
+ * A killed process may leave unfinished disk writes in the Linux kernel. These late writes could overwrite data that
+ * the next process writes (native/recovery/late_writes.h). So the native code refuses to open the journal's directory
+ * while such writes exist, with the error STILL_WRITTEN. This module retries until the writes have finished.
  */
 import { ScriptoriumError } from '../base/errors.ts';
 

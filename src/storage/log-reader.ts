@@ -2,8 +2,9 @@
  * Reads one log of a `DurableLog` or a `ReadOnlyLog`: single entries, ranges in either direction, and its snapshot.
  *
  * Reads are asynchronous, so `truncateSuffix` may remove the newest entries during a read. That is called a cut. A
- * reader never returns a mix of entries from before and after a cut. It detects cuts with a `CutWatch` (log-state.ts):
- * `isBehind` is true after a new cut, and `catchUp(index)` throws RANGE_GONE if the cut removed the entry `index`.
+ * reader never mixes entries that a cut removed with the entries that replaced them. It detects cuts with a `CutWatch`:
+ * - `isBehind` is true after a new cut.
+ * - `catchUp(index)` resets `isBehind`, and throws RANGE_GONE if a new cut removed the entry `index`.
  */
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 import { BOOLEAN, checkArgument, INDEX, integer, optionsCheck } from '../base/options.ts';

@@ -6,8 +6,8 @@
  * journal checks, moves and repairs snapshots like any other entries.
  *
  * The journal can store a little metadata with each log, called the log's value. The hidden log's value holds the index
- * of the valid snapshot's last piece, so writing that value switches to a new snapshot atomically. Any entries after
- * that piece belong to an unfinished snapshot.
+ * at which the valid snapshot ends, so writing the value switches to a new snapshot atomically. Any entries after that
+ * index belong to an unfinished snapshot.
  */
 import { isBytes } from '../base/bytes.ts';
 import { ScriptoriumError } from '../base/errors.ts';
@@ -79,7 +79,7 @@ export function dropUnfinished(hidden: number, state: SublogState): Change | nul
 
 /**
  * Appends `pieces` to the hidden log, beginning at the index `firstPiece`, and resolves when all are durable.
- * @param headroom Is asked before each batch, and rejects if the disk has too little space left.
+ * @param headroom Its `check` is called before each batch, and rejects if the disk has too little space left.
  * @param write Appends one batch, and resolves when it is durable. It must copy the batch before it returns, because
  *   the next batch is filled in the same buffer while this one is being written.
  */

@@ -44,8 +44,8 @@ export class SnapshotHeadroom {
   /**
    * Throws NO_SPACE if a snapshot that has written `writtenBytes` so far must be abandoned.
    *
-   * The first segment's worth of a snapshot is normally not checked. A small snapshot must succeed even on a nearly
-   * full disk, because saving a snapshot is how the user frees space. But after a snapshot was refused, snapshots of
+   * A snapshot that is no larger than one segment is normally not checked. Saving a snapshot is how the user frees
+   * space, so a small one must succeed even on a nearly full disk. But once a snapshot has been refused, snapshots of
    * every size are checked until there is enough space again.
    */
   async check(writtenBytes: number): Promise<void> {

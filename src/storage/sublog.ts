@@ -86,9 +86,9 @@ const checkFollowOptions = optionsCheck<FollowOptions>({ from: INDEX, signal: SI
 const LAST_DROPPED = integer(0);
 
 /**
- * A copy of `AppendOptions`. Reading the application's options or its array of entries can run the application's code,
- * such as a getter, which may throw or change the entries. No such code may run between checking the entries and
- * passing them to `TickCommit`. So an append first copies the options and the array, and then checks the entries.
+ * A copy of `AppendOptions`. The entries of an append must not change between their check and their handover to
+ * `TickCommit`. But reading the caller's options, or its array of entries, can run a getter that throws or changes the
+ * entries. So an append first copies the options and the array, and only then checks the entries.
  */
 interface Conditions {
   readonly at: number | undefined;
@@ -101,8 +101,9 @@ const MAX_LOGS = 65_536;
 
 /**
  * Limits the number of logs in one directory, because each segment file starts with the state of all logs. An emptied
- * log still counts, because the directory must remember that log's next index. The limit is checked before an append
- * joins a group commit, so that exceeding it fails only that append and not the whole group.
+ * log still counts, because the directory must remember that log's next index.
+ *
+ * The limit is checked before an append joins a group commit. A later check would fail all appends of the group.
  */
 export class LogCountLimit {
   readonly #taken: Set<number>;
@@ -172,9 +173,8 @@ export class Sublog extends LogReader {
   readonly #readers = new WaitingReaders();
   readonly #appender: Appender;
   /**
-   * One element for each `truncateSuffix` that is not durable yet, oldest first. Each element is the highest index that
-   * survives its own truncation and all later truncations. For example, `truncateSuffix(10)` gives [9]. A following
-   * `truncateSuffix(5)` makes that [4, 4].
+   * For each `truncateSuffix` that is not durable yet, oldest first: the highest index that survives this truncation
+   * and all later ones. For example, `truncateSuffix(10)` gives [9]. A following `truncateSuffix(5)` makes that [4, 4].
    */
   readonly #keptByCuts: number[] = [];
   /** The `firstIndex` that the log would have after a crash. It advances only when a drop of entries is durable. */
@@ -296,8 +296,8 @@ export class Sublog extends LogReader {
   /**
    * Yields entries in order and waits for new ones, until `signal` is aborted or the log is closed.
    * @example for await (const { index, bytes } of log.follow({ from: 2, signal })) console.log(index, bytes);
-   * @throws RANGE_GONE if the next entry was dropped, or if `truncateSuffix` removed an entry before the next one (the
-   * error then has `nextIndex`); CORRUPT, IO_ERROR, JOURNAL_FAILED, BAD_OPTION.
+   * @throws RANGE_GONE if the entry to yield next was dropped. RANGE_GONE with `nextIndex` if `truncateSuffix` removed
+   * an entry that the iteration has already passed. CORRUPT, IO_ERROR, JOURNAL_FAILED, BAD_OPTION.
    */
   follow(options: FollowOptions = {}): AsyncGenerator<LogEntry, void, undefined> {
     checkFollowOptions(options);
@@ -360,9 +360,9 @@ export class Sublog extends LogReader {
   }
 
   /**
-   * Saves a snapshot. `pieces` must hold your state after the entry `index`, and is streamed to the disk while appends
-   * continue. One atomic step then replaces the previous snapshot and drops the entries through `index`. Resolves when
-   * that step is durable. The pieces are read back as they were given, except that a piece above 1 MiB is split.
+   * Saves a snapshot. `pieces` must hold your state after the entry `index`. The pieces are streamed to the disk while
+   * appends continue. One atomic step then replaces the previous snapshot and drops the entries through `index`.
+   * Resolves when that step is durable. Reading the snapshot yields the same pieces, but splits those above 1 MiB.
    * @example await log.saveSnapshot(log.lastIndex, [Buffer.from('3 orders')]);
    * @throws Any error of `pieces`; BEYOND_TAIL if `index` is above `lastIndex`; RANGE_GONE if `truncateSuffix` removes
    * the entry `index`, or if the entry `index + 1` was already dropped; OVERLOADED while this log saves another
@@ -426,7 +426,7 @@ export class Sublog extends LogReader {
     };
   }
 
-  /** Drops the entries through `index`. With `snapshot`, makes that the valid snapshot in the same atomic step. */
+  /** Drops the entries through `index`. The same atomic step makes `snapshot`, if given, the log's snapshot. */
   #dropThrough(index: number, snapshot?: StoredSnapshot): Promise<void> {
     const log = this.#log;
     assert(index >= log.firstIndex - 1, 'the start of a log never moves backwards');
@@ -447,8 +447,8 @@ export class Sublog extends LogReader {
   }
 
   /**
-   * Copies the option `value`, if it is given. Returns the copy and a callback, `onDurable`. Call it once the value is
-   * durable, to make the value visible to readers.
+   * Copies the option `value`, if it is given. Returns the copy, and a callback `onDurable` that makes the copy visible
+   * to readers. That callback must be called once the value is durable.
    */
   #attach(options: ValueOptions | undefined): AttachedValue | undefined {
     if (options?.value === undefined) return undefined;

@@ -4,7 +4,7 @@
  *
  * 1. Staged: it is copied into a buffer, where consecutive appends to one log form one batch.
  * 2. Submitted: the buffer is passed to the journal, at the end of the event loop tick or when it holds 32 KiB.
- * 3. Durable: the journal reports the write sequence number of the submission, and the append's promise resolves.
+ * 3. Durable: the journal reports that the submitted buffer is on disk, and the append's promise resolves.
  *
  * Promises resolve in the order of the calls. Other changes, such as truncations, first submit the staged appends, so
  * they keep their place in that order.
@@ -49,8 +49,8 @@ export class PendingAppends {
   #owners: (AppendOwner | null)[] = new Array<AppendOwner | null>(INITIAL_SLOTS).fill(null);
   #indexes = new Float64Array(INITIAL_SLOTS);
   /**
-   * Appends are numbered in the order of their calls. That number is the queue position, and its low bits select a slot
-   * in the ring. `#head` is the position of the oldest pending append, and `#tail` that of the next append.
+   * Appends are numbered in the order of their calls. An append's number is its queue position, whose low bits select a
+   * slot in the ring. `#head` is the position of the oldest pending append. `#tail` is the position of the next append.
    */
   #head = 0;
   #tail = 0;
@@ -142,7 +142,7 @@ export interface Appender extends AppendOwner {
 /** Records that were passed to the journal in one call. `writeSequence` is the journal's number for the last record. */
 interface Submission {
   readonly writeSequence: number;
-  /** When this submission is durable, so are all appends before this queue position in `PendingAppends`. */
+  /** All appends before this queue position in `PendingAppends` are durable once this submission is. */
   readonly place: number;
   readonly bytes: number;
   /** Settles the promise of a change that is not an append: with null when it is durable, or with an error. */
@@ -163,7 +163,7 @@ interface Staged {
 
 /**
  * New metadata for a log (see `Sublog.setValue`), to be stored atomically with an append. Such an append needs a batch
- * of its own, so call `submit` before making the append.
+ * of its own, so the caller must first call `TickCommit.submit` to submit whatever is already staged.
  */
 export interface AttachedValue {
   readonly value: Uint8Array;

@@ -89,9 +89,9 @@ const notInHead = <Value>() =>
     () => {},
   );
 /**
- * The fields of a message that carries a piece. The piece is sent after the frame's head, outside the frame's checksum,
- * because it has its own checksums. `hasHeadroom` is never sent. It tells the encoder that it may write the head into
- * the memory in front of the piece, which avoids a copy.
+ * The fields of a message that carries a piece.
+ * - `piece` is sent after the frame's head. The frame's checksum does not cover it, because a piece has its own.
+ * - `hasHeadroom` is never sent. It allows the encoder to write the head into the memory in front of the piece.
  */
 export const PIECE = { piece: notInHead<Uint8Array>(), hasHeadroom: notInHead<true | undefined>() };
 
@@ -105,7 +105,7 @@ const NEW_BLOB = union(choice(['dataBlob', 'snapshot', 'bundle']), {
 });
 /**
  * A data blob that a scribe has. `isWhole` is true if the scribe knows of no damage and no gap in its copy. `lastIndex`
- * is the last log entry that added to the data blob, or 0.
+ * is the index of the last log entry that added bytes to the data blob, or 0.
  */
 const LISTED_DATA_BLOB = struct({ id: u64, size: u32, isWhole: flag, lastIndex: u64 });
 /**
@@ -138,8 +138,8 @@ export const BLOB_CALLS = {
    */
   awaitDataBlob: struct({ dataBlob: u64, plan: ENTRY_ID }),
   /**
-   * Waits until the scribe has durably saved where the out-of-line values up to the committed entry `through` are on
-   * its disk. The values then stay readable when their entries are dropped from the log.
+   * Waits until the scribe has durably recorded the disk positions of all out-of-line values up to the committed entry
+   * `through`. The values then stay readable when their entries are dropped from the log.
    */
   keepOutOfLineValues: struct({ through: ENTRY_ID }),
   /**
@@ -152,8 +152,8 @@ export const BLOB_CALLS = {
   archived: struct({ report: ARCHIVE_REPORT }),
   listDataBlobs: struct({}),
   /**
-   * Asks the scribe not to delete any data blob for a minute, so that a backup can read them. The scribe resumes
-   * deleting earlier if this link closes or the disk is full.
+   * Asks the scribe not to delete any data blobs for a minute, so that a backup can read them. The hold ends early if
+   * the link that carried this request closes, or if the disk is full.
    */
   holdDataBlobs: struct({}),
   /**

@@ -106,9 +106,9 @@ export function* piecesOf(bytes: Uint8Array): Generator<Piece, void> {
 }
 
 /**
- * Adds a salt to the checksums `sums`, in place, before they are stored. The salt is applied with XOR, so a second call
- * removes it again. The salt depends on the blob, the block's number and the cluster, so a block that is stored in the
- * wrong place fails its check.
+ * XORs a salt into the checksums `sums`, in place. Call it once before storing them, and again to remove the salt. The
+ * salt depends on the blob, the block's number and the cluster, so a block that is stored in the wrong place fails its
+ * check.
  * @param block - The number of the block that the first checksum belongs to.
  * @param clusterId - Omit it for checksums that go into the log, because a restore copies the log to a cluster with
  * another id.

@@ -27,9 +27,9 @@ export const u32At = (bytes: Uint8Array, offset: number): number =>
 const lastId = { bytes: Buffer.alloc(16), hex: '0'.repeat(32) };
 
 /**
- * The size of `recentTexts`, a cache of recently read names that is indexed by a hash of their bytes. The same names
- * recur constantly. Returning the same string object makes later `Map` lookups fast, because V8 need not hash or
- * compare the string again.
+ * The number of slots in `recentTexts`. That cache holds recently read names, and a hash of a name's bytes selects its
+ * slot. The same names recur constantly, and the cache returns the same string object each time. That makes later `Map`
+ * lookups fast, because V8 need not hash or compare the string again.
  */
 const RECENT_TEXTS = 4096;
 const recentTexts = new Array<string>(RECENT_TEXTS).fill('');

@@ -92,8 +92,8 @@ export class WrongHash extends ScriptoriumError {
 
 /**
  * Like `checkedBlocks`, but for the pieces in which a scribe stores an object (blob.ts). Every piece except the last
- * must end at a multiple of SNAPSHOT_BLOCK_BYTES. The pieces' own checksums detect damage, but only the digest shows
- * that they belong to this object. On a mismatch, throws CORRUPT instead of yielding the last piece, so that no
+ * must end at a multiple of SNAPSHOT_BLOCK_BYTES. A piece's own checksums detect damage, but only the digest shows
+ * that the piece belongs to this object. On a mismatch, throws CORRUPT instead of yielding the last piece, so that no
  * consumer gets a complete but wrong object.
  */
 export async function* checkedPieces(expected: Totals, pieces: AsyncIterable<Piece>): AsyncGenerator<Piece, void> {

@@ -1,7 +1,9 @@
 /**
- * The requests that clients send to servers, and their replies. Each request has a number, which its reply repeats. A
- * client sends commands already encoded as log entries, so the leader need not encode them. Scribes serve blobs
- * (blob-protocol.ts), their status and measurements. Workers serve everything except blobs.
+ * The requests that clients send to servers, and their replies. Each request has a number, which its reply repeats.
+ * Scribes answer requests for blobs (blob-protocol.ts), for their status and for measurements. Workers answer all
+ * requests except those for blobs.
+ *
+ * A client sends commands already encoded as log entries, so the leader need not encode them.
  */
 
 import { MAX_SETTINGS_BYTES } from '../base/machine-settings.ts';
@@ -71,8 +73,8 @@ export interface ProposeRequest {
 }
 
 /**
- * Proposes benchmark load, which no state machine sees. With `evenIfFull`, the leader accepts it even if the log cannot
- * be compacted.
+ * Proposes benchmark load, which no state machine sees. The leader refuses the load if snapshots are off or keep
+ * failing, because it would then stay in the log. `evenIfFull` overrides this refusal.
  */
 interface SyntheticRequest extends Omit<ProposeRequest, 'kind'> {
   readonly kind: 'proposeSynthetic';
@@ -171,16 +173,16 @@ const CALLS = {
    */
   override: struct({ leaseMillis: u32, settings: SETTINGS }),
   /**
-   * To any server: use these settings until the server exits. They add to those of earlier `keepSettings` requests. A
-   * request with empty settings undoes all earlier ones. The reply is the same as for `override`.
+   * To any server: use these settings until the server exits. They are merged with those of earlier `keepSettings`
+   * requests, except that empty settings undo all those requests. The reply is the same as for `override`.
    */
   keepSettings: struct({ settings: SETTINGS }),
   changeMembers: struct({ change: CHANGE }),
   /** To a worker: report the addresses of the other workers, immediately and again after every change. */
   watchWorkers: struct({}),
   /**
-   * Asks a worker to act as a relay for this link: it forwards the requests that only a leader can serve to the address
-   * `leader`. It does so as long as the worker there leads, or until a `relay` request with null. There is no reply.
+   * To a worker: forward this link's requests to the address `leader`, if only a leader can serve them. Forwarding ends
+   * when the worker at that address no longer leads, or with a `relay` request with null. There is no reply.
    */
   relay: struct({ leader: nullable(SERVER_ADDRESS) }),
   /** Makes all workers skip a poison entry, which is a log entry that crashes their state machines. */
@@ -191,9 +193,9 @@ const CALLS = {
     code: MACHINE_CODE,
     /**
      * A query with which to test the new code. Its use depends on `step`:
-     * - `try`: the request becomes a dry run that stores nothing. The reply has the old and the new code's answers.
+     * - `try`: the old and the new code both run the query, and the reply has both answers. Nothing is stored.
      * - `order`: the new code runs the query against the latest state, and the upgrade is refused if the query throws.
-     *   If the field is absent, `MachineRuntime.dryRunQuery` is used instead.
+     *   The default for `order` is the new code's `MachineRuntime.dryRunQuery`.
      */
     query: trailing(bytes(u32), undefined),
     /**
@@ -206,13 +208,13 @@ const CALLS = {
   takeSnapshot: struct({
     /**
      * Recent queries with which to verify the snapshot. A leader sets this field when it delegates the snapshot to a
-     * learner. A leader that gets a request without the field may delegate that request.
+     * learner. Without the field, a leader that receives this request is free to delegate it.
      */
     queries: trailing(list(u8, bytes(u16)), undefined),
   }),
   /**
-   * Carries a piece of an out-of-line value, and has no reply. All pieces except the last are sent like this, just
-   * before the `proposeOutOfLine` with the same request number, which carries the last piece.
+   * Carries one piece of an out-of-line value, and has no reply. A value is sent as a run of these requests, followed
+   * by a `proposeOutOfLine` that carries the last piece. All have the same request number.
    */
   outOfLinePiece: struct(PIECE),
   /** Proposes one command with an out-of-line value. The reply is `proposed`. */

@@ -18,8 +18,8 @@ import { ByteWriter } from './byte-writer.ts';
  */
 export interface Codec<Value> {
   /**
-   * Throws a RangeError if a number does not fit its field. The pattern of a text and the maximum length of a list or a
-   * byte string are checked only by the reader.
+   * Throws a RangeError if a number does not fit its field. Only the reader checks that a text matches its pattern, and
+   * that a list or a byte string is within its maximum length.
    */
   write(writer: ByteWriter, value: Value): void;
   /** Throws BAD_FRAME for malformed bytes. Byte strings in the value are views of the input, not copies. */

@@ -4,13 +4,18 @@
  * - target: the planned voters, while new scribes still copy the log.
  * - outgoing: the previous voters, in a joint configuration.
  *
- *    version 1, without a membership change:  u8 1; a set
- *    version 2, during a membership change:   u8 2; a set; u8 1 = outgoing, 2 = target; second set
- *    version 3, with explicit quorum sizes:   u8 3; a set; u8 commit, u8 vote, both 0 = majorities;
- *               u8 0 = no change, 1 = outgoing, 2 = target; unless 0, second set and its two quorum sizes
- *    version 4, with an archive or after a restore:  u8 4; as version 3; u8 1 = has an archive, 0 = has none.
- *               With an archive: its setting, and the u64 id of the last cold data blob (0 if none is cold).
- *               Without: u8 1 = had an archive earlier, 0 = was restored or recovered.
+ *    version 1, without a membership change:
+ *      u8 1; a set
+ *    version 2, during a membership change:
+ *      u8 2; a set
+ *      u8 kind of change (1 = outgoing, 2 = target); the second set
+ *    version 3, with explicit quorum sizes:
+ *      u8 3; a set; u8 commit quorum, u8 vote quorum (both 0 = majorities)
+ *      u8 kind of change (0 = none, 1 = outgoing, 2 = target); unless 0, the second set and its two quorum sizes
+ *    version 4, with an archive or after a restore:
+ *      u8 4; the fields of version 3; u8 has an archive (1 or 0)
+ *      with an archive:     the archive setting; u64 id of the last cold data blob (0 = none is cold)
+ *      without an archive:  u8 (1 = had an archive earlier, 0 = was restored or recovered)
  *
  * The writer uses the lowest version that fits. Readers reject a set that lists a scribe id or disk twice (R26), and
  * quorum sizes that allow two conflicting decisions.

@@ -12,12 +12,12 @@ import { type Codec, list, struct, u32, u64 } from './codec.ts';
 
 /** The maximum size of one data blob: 64 MiB. */
 export const MAX_DATA_BLOB_BYTES = 64 * 1024 * 1024;
-/** The maximum number of data blobs in a cluster. A list of this many data blobs and a catalog fit in one frame. */
+/** The maximum number of data blobs in a cluster. A scribe's list of them all, with its catalog, fits in one frame. */
 export const MAX_DATA_BLOBS = 2 ** 18;
 /**
- * A service first writes a data blob, and the state machine later commits it, which makes it part of the state. If this
- * many further data blobs are opened in between, the data blob is abandoned and can no longer be committed. The archive
- * relies on this limit to narrow down which log entries can have committed a data blob.
+ * A data blob that a service has written becomes part of the state only when a later command "commits" it. Once this
+ * many newer data blobs have been opened, it can no longer be committed. The archive relies on this limit to narrow
+ * down which log entries can have committed a data blob.
  */
 export const MAX_LATER_DATA_BLOBS = 32;
 

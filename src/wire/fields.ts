@@ -60,7 +60,7 @@ export const MAX_OVERRIDES = 8;
 
 const MODULE = {
   /**
-   * A plain file name. A worker may look for this file in the folder of its own module, so a path is refused: it could
+   * A plain file name, not a path. A worker may look for the file in the folder of its own module, and a path could
    * lead out of that folder.
    */
   file: prose(MAX_FILE_BYTES).refuse('a module without a plain file name', (file) => /^\.{0,2}$|[/\\\0]/.test(file)),

@@ -7,8 +7,10 @@
  * (blob.ts). Most formats are declared with codec.ts. Decoders treat all input as untrusted.
  *
  * A frame carries one message. It consists of a 24-byte header and a head with the message fields. In some messages,
- * a payload follows: batches of log entries, or a piece of a blob. The frame checksum covers the header and the head.
- * The payload has its own checksums, so every byte is protected (N04), and sending a batch needs no new checksum.
+ * a payload follows: batches of log entries, or a piece of a blob.
+ *
+ * Every byte is protected by a checksum (N04). The frame's checksum covers only the header and the head, because the
+ * payload already has checksums of its own. A batch can thus be sent without computing a checksum over it again.
  *
  *    0 u32 CRC32C of bytes [4, headBytes)
  *    4 u32 headBytes: length of header and head
@@ -224,8 +226,9 @@ export function offerHeadroom(batch: Uint8Array): void {
 }
 
 /**
- * Writes `head`, which here is the frame's header followed by its head, into the headroom in front of `batch`. Returns
- * the whole frame, or null if that headroom is not available.
+ * Builds a frame without copying `batch`, by writing into the headroom in front of it. Returns the whole frame, or null
+ * if that headroom is not available.
+ * @param head All bytes of the frame before the payload, including the header.
  */
 export function frameInPlace(head: Uint8Array, batch: Uint8Array): Uint8Array | null {
   if (head.length > FRAME_HEADROOM_BYTES || batch !== free) return null;

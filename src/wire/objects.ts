@@ -45,7 +45,7 @@ export const VERIFICATION = struct({
   verifiedMillis: u64,
   /**
    * When a scribe may drop the log entries that the snapshot covers: once the log has grown by `bytes` since the
-   * snapshot, or once the snapshot is `millis` old.
+   * snapshot, or `millis` after the snapshot was verified.
    */
   retention: struct({ bytes: u64, millis: u64 }),
 });

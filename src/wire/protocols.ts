@@ -31,8 +31,8 @@ export const SINCE: {
   /** A restore mark is the no-op that ends a restore. */
   readonly restoreMarks: number;
   /**
-   * The field `query` of a `codeUpgrade` request, and `dryRunResult` in the reply. This also covers the request's field
-   * `settings`, which can be sent only together with `query`.
+   * These fields of a `codeUpgrade`: `query` and `settings` in the request, and `dryRunResult` in the reply. `settings`
+   * needs no check of its own, because it is sent only together with `query`.
    */
   readonly dryRunQueries: number;
   /** Bundles that have settings. An older worker computes a different hash for such a bundle, and refuses to run it. */

@@ -1,8 +1,8 @@
 /**
  * A read token lets a client read ranges of data blobs directly from a scribe, so that the data need not pass through a
- * worker. A worker creates the token. The token lists the ranges, and for each scribe a message authentication code
- * (MAC) of the ranges, computed with that scribe's key. A scribe checks the MAC that is meant for it. It replies with a
- * single piece (see blob.ts), which contains all blocks that the ranges touch.
+ * worker. A worker creates the token, which lists the ranges and one message authentication code (MAC) per scribe. Each
+ * MAC covers the ranges, and is computed with its scribe's key. A scribe checks its own MAC, and replies with a single
+ * piece (see blob.ts) that contains all blocks that the ranges touch.
  */
 import { createHmac } from 'node:crypto';
 import { MAX_SCRIBES } from '../core/limits.ts';

@@ -5,8 +5,8 @@
  * - 0: the command succeeded, and the bytes are its result.
  * - 1: the command threw, and the bytes describe the error (thrown-error.ts). If there are no bytes, the command took
  *   effect, but its result was too large for the reply.
- * - 2, 3: like 0 and 1, for the first command of a call that the client repeated after it had taken effect. The
- *   bytes begin with a u64, which is the log index at which the call first took effect.
+ * - 2, 3: like 0 and 1, but the client has repeated a call that had already taken effect. Only the call's first command
+ *   gets this status. The bytes begin with a u64, which is the log index at which the call first took effect.
  * - 4: the command was not applied, because its session has expired.
  */
 import { ByteReader, badFrame, u32At } from './byte-reader.ts';

@@ -7,8 +7,8 @@
 import type { ClientReply } from './client-protocol.ts';
 
 /**
- * `wire` and `code` are the two names of a field. `within` is the path from the status to the object that has the
- * field, and `*` in a path stands for every key.
+ * - `wire` and `code` are the field's name on the wire and its name in the code.
+ * - `within` is the path from the status to the object that has the field. `*` stands for every key.
  */
 const RENAMED_FIELDS = [
   { within: [], wire: 'packs', code: 'dataBlobs' },

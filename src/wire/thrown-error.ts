@@ -41,9 +41,10 @@ export const encodeThrown = (text: string, code: ThrownCode | undefined): Uint8A
     : Buffer.concat([Buffer.from(text), Uint8Array.of(SEPARATOR), Buffer.from(JSON.stringify(code))]);
 
 /**
- * Returns the `cause` for a COMMAND_FAILED error, or undefined if the state machine's error had no `code`. That error
- * code goes into the cause, and does not replace COMMAND_FAILED. The client library acts on the outer error's `code`,
- * for example by retrying, and must not mistake an application's error code for one of its own.
+ * Returns the `cause` for a COMMAND_FAILED error, or undefined if the state machine's error had no `code`.
+ *
+ * The application's `code` goes into the cause, and not into the outer error. The client library acts on the outer
+ * error's `code`, for example by retrying, and must not mistake an application's `code` for one of its own.
  */
 export const causeOf = (text: string, code: ThrownCode | undefined): Error | undefined =>
   code === undefined ? undefined : Object.assign(new Error(text), { code });

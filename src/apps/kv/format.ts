@@ -42,8 +42,8 @@ export type Step<Word = Uint8Array> =
   | { readonly kind: 'reply'; readonly reply: string };
 
 /**
- * A step that is already encoded for the log. It takes far less memory than a `Step` with many small words. Also, the
- * words of a `Step` are views of socket buffers, and would keep those buffers from being freed.
+ * A step that is already encoded for the log. It takes far less memory than a `Step` with many small words. And it does
+ * not keep socket buffers alive, whereas the words of a `Step` are views of such buffers.
  */
 export type Encoded = { readonly kind: 'encoded'; readonly bytes: Uint8Array };
 

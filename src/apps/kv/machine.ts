@@ -24,9 +24,9 @@ export const KEY_VALUE_STORE = {
 const MAX_KEY_BYTES = 64 * 1024;
 const MAX_VALUE_BYTES = 1024 * 1024;
 /**
- * The limit is below 2^23, because a `Map` with that many keys may refuse to grow. Whether it refuses depends on how
- * many keys were deleted from it earlier. A worker that has restored a snapshot has not made those deletions, so it
- * could accept a write that fails on the other workers.
+ * The limit is below 2^23, because a `Map` with that many keys may refuse to grow, and workers could disagree on when.
+ * The refusal depends on how many keys were deleted from the `Map` earlier. A worker that has restored a snapshot has
+ * not made those deletions, so it could accept a write that fails on the other workers.
  */
 const MAX_KEYS = 8_000_000;
 /**
@@ -127,8 +127,8 @@ function append(values: Values, key: string, tail: string): string {
   if (value.length > MAX_VALUE_BYTES)
     return resp.error(`ERR string exceeds maximum allowed size (${MAX_VALUE_BYTES} bytes)`);
   // V8 keeps each appended string as a separate piece, which costs 32 bytes or more. To bound that overhead, join the
-  // pieces whenever the length passes a multiple of 2^shift. That step is about 1/32 of the length, but at least 16.
-  // For example, a value of 4 KiB is joined after every 256 bytes.
+  // pieces whenever the length passes a multiple of 2^shift bytes. 2^shift is between 1/32 and 1/16 of the length, but
+  // at least 16. For example, a value of 4 KiB is joined after every 256 bytes.
   const shift = Math.max(4, 27 - Math.clz32(value.length));
   const joins = value.length >> shift !== before.length >> shift;
   values.set(key, joins ? Buffer.from(value, 'latin1').toString('latin1') : value);

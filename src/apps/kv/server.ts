@@ -42,8 +42,8 @@ const MAX_BYTES = 512 * 1024;
 const TURN_BYTES = 128 * 1024;
 /**
  * The words of a request (the command's name and its arguments) are views into a socket buffer, so a small queued task
- * can keep a large buffer alive. `#detach` therefore copies the words if the buffer is more than this many times the
- * total size of the tasks that were parsed from it.
+ * can keep a large buffer alive. `#detach` therefore copies the words out of a buffer whose size exceeds
+ * MAX_PINNED_RATIO times the total size of the tasks that were parsed from it.
  */
 const MAX_PINNED_RATIO = 8;
 /** How long a write command may stay unanswered once its client has closed its sending side. See `#limitWait`. */
@@ -156,8 +156,7 @@ class Connection {
 
   /**
    * @param socket Must allow half-open connections.
-   * @param admit Called at the first request. A port that is at its connection limit evicts connections to make room
-   * for new ones, and `admit` exempts this connection from that.
+   * @param admit Called at the first request. Protects this connection from being evicted when the port is full.
    */
   constructor(socket: Socket, worker: RespServerOptions['worker'], status: () => WorkerStatus, admit: () => void) {
     this.#socket = socket;

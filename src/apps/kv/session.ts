@@ -12,9 +12,9 @@ import { type Request, TooLarge } from '../resp/request-parser.ts';
 import { type Encoded, type Step, sizeOfStep, sizeOfWords, transactionOf, writeWords } from './format.ts';
 import { commandFor } from './machine.ts';
 
-/** A queued request. It is a step for the store to execute, which may already be encoded for the log (format.ts). */
+/** A queued request: the work that the store must do for it, possibly already encoded as a log entry (format.ts). */
 export type Task = (Step | Encoded) & {
-  /** What the task does to the data. A write `grows` if it may add data. If memory is full, such writes are refused. */
+  /** What the task does to the data. `grows` marks a write that may add data, and is refused if memory is full. */
   readonly effect: 'none' | 'reads' | 'grows' | 'shrinks';
   /** Set by HELLO: the version of the Redis protocol for this reply and all later replies. */
   readonly protocol?: 2 | 3;
@@ -60,7 +60,8 @@ export class Session {
     // that reply unless the session handles the command itself.
     if (typeof command === 'string') return this.#control(name.toUpperCase(), request) ?? this.#refuse(command);
     const transaction = this.#transaction;
-    // The size of the log entry with this command. Outside a transaction, only the entry's kind byte precedes it.
+    // The size that the log entry would have with this command. Outside a transaction, the entry consists of one byte
+    // for its kind, and the command.
     const bytes = (transaction?.bytes ?? 1) + sizeOfWords(request);
     if (bytes > MAX_ENTRY_BYTES)
       return this.#refuse(resp.error(`ERR this takes ${bytes} bytes in the log, the bound is ${MAX_ENTRY_BYTES}`));

@@ -21,9 +21,8 @@ const MAX_ROUNDS = 2;
 /** When more bytes of effects than this are uncommitted, the connections stop reading requests. */
 const CROWDED_BYTES = 32 * 1024 * 1024;
 /**
- * With more uncommitted bytes of effects than this, the worker abandons the Redis server. Pausing requests at
- * CROWDED_BYTES is not enough to bound these bytes, because one small script can have huge effects. This limit is above
- * the size of the largest request that Redis accepts.
+ * With more uncommitted bytes of effects than this, the worker abandons the Redis server. CROWDED_BYTES alone is no
+ * bound, because one small script can have huge effects. The value exceeds the largest request that Redis accepts.
  */
 const MAX_UNCOMMITTED_BYTES = 1280 * 1024 * 1024;
 /** Pause before an entry is offered again to a log that had no room. */
@@ -67,8 +66,8 @@ export interface CommitBarrierOptions {
 }
 
 /**
- * A request to copy or hash the server's state at a known place in the log. The copy or hash reflects the replication
- * stream up to some offset. The barrier gives each mark a round of its own, which ends exactly at that offset.
+ * A request to copy or hash the server's state at a known place in the log. That state contains the effects up to some
+ * offset of the replication stream. The barrier gives each mark a round of its own, which ends exactly at that offset.
  */
 export interface Mark {
   /**
@@ -84,8 +83,8 @@ export interface Mark {
 interface Marked {
   readonly offset: number;
   /**
-   * Returns the state hash to log at `offset`, or null if there is nothing to log. It is called only after `repair.see`
-   * has got the effects up to `offset`, so that the hash can leave out the keys that await a repair.
+   * Returns the state hash to log at `offset`, or null if there is nothing to log. The barrier first passes the effects
+   * up to `offset` to `repair.see`, so that the hash can leave out the keys that await a repair.
    */
   readonly stateHash?: () => Uint8Array | null;
 }
@@ -196,9 +195,8 @@ export class CommitBarrier {
     const releases = this.#releases;
     const mark = this.#marks.shift() ?? null;
     this.#releases = [];
-    // A mark gets a round of its own, and the replies go into the round after it. The mark's round may end too early
-    // for them: if the server is already making a copy of its state, it may hand out that copy, whose offset can lie
-    // before the writes that these replies show or acknowledge.
+    // The replies go into the round after the mark's, because the mark's offset may lie before their writes. That
+    // happens if the server hands out a copy of its state that it had begun earlier.
     const marked = mark === null ? null : await mark.make(this.#cut);
     if (marked !== null) await this.#begin(marked.offset, [], mark, marked.stateHash);
     await this.#begin(await this.#options.askOffset(), releases, null);

@@ -2,9 +2,11 @@
  * Closes connections to the leader's Redis server without losing a reply.
  *
  * When a client closes its connection, Redis discards the replies that it has not yet sent. That can lose data, such as
- * a list element that `BRPOP` has just removed. So the drainer first makes a round trip to the server, and closes the
- * connection only if no reply arrived on it during that time. A connection may also be blocked in a command that
- * another client's write could complete. While it drains such a connection, the drainer pauses all writes.
+ * a list element that `BRPOP` has just removed. So the drainer first makes a round trip to the server over a separate
+ * control connection. It closes the drained connection only if no reply has arrived there in the meantime.
+ *
+ * If a connection is blocked in a command such as `BRPOP`, another client's write could cause a reply at any moment.
+ * While it drains such a connection, the drainer therefore pauses all writes.
  */
 import { systemClock } from '../../base/clock.ts';
 import { command } from '../resp/encode.ts';
@@ -73,15 +75,16 @@ export class Drainer {
   }
 
   /**
-   * Makes three round trips. The first two let the server read the requests that the connections have already sent. The
-   * third spans a turn of the server's event loop. The connections that get no reply during the third are ended.
+   * Ends the connections that have gone quiet. This takes three round trips. The first two let the server read the
+   * requests that were already sent. The third spans a turn of the server's event loop, and a connection counts as
+   * quiet if it gets no reply during that round trip.
    */
   async #pass(): Promise<void> {
     const wasPaused = this.#isPaused;
     await this.#roundTrip();
     await this.#roundTrip(); // the server accepts a new connection in one turn, and reads it in the next
-    // End a connection that may be woken only while writes are paused. End any other connection only while writes are
-    // allowed, because a pause would hold back that connection's own last writes.
+    // While writes are paused, end only connections with `mayBeWoken`. The other connections must wait until writes are
+    // allowed, because the pause may be holding back their own last writes.
     const watched = [...this.#next].filter(({ mayBeWoken }) => mayBeWoken === wasPaused);
     const before = watched.map(({ progress }) => progress);
     await this.#roundTrip();

@@ -50,8 +50,8 @@ import { ENGINE_NAME, type RedisStatus } from './status.ts';
 /** The same as the default `maxclients` of Redis. */
 const MAX_CLIENTS = 10_000;
 /**
- * A client needs one file descriptor for its own connection, and one for the connection to which it is routed. It may
- * hold a third at the Sentinel port.
+ * A client needs two file descriptors here: one for its connection to this worker, and one for the onward connection
+ * that carries its commands to the primary. It needs a third if it also connects to the Sentinel port.
  */
 const DESCRIPTORS_PER_CLIENT = 3;
 
@@ -71,7 +71,7 @@ export interface RedisEngineOptions {
   readonly timeoutMillis: number;
   /** `host:port` for Redis clients. */
   readonly listen: string;
-  /** `host:port` for clients that ask a Sentinel where Redis is, and the name that they ask for. */
+  /** The port for Sentinel clients: its `host:port`, and the master name that those clients ask for. */
   readonly sentinel?: { readonly listen: string; readonly name: string } | undefined;
   readonly security: Security;
   readonly log: Logger;
@@ -196,9 +196,9 @@ export class RedisEngine implements Engine {
    * worker may stop.
    */
   async finish(): Promise<void> {
-    // Closing the port cuts every connection that was not yet marked as authenticated with `admit`. A client without a
-    // certificate is marked only when a reply shows that it has logged in. If its first command blocks, as `BRPOP`
-    // does, it is still unmarked, and would lose the reply to that command. So mark all routed connections first.
+    // Closing the port cuts every connection that is not yet admitted, that is, marked as authenticated. A client
+    // without a certificate is admitted only when a reply shows that it has logged in. So a client whose first command
+    // is still blocked, such as a `BRPOP`, would lose its reply. To prevent that, admit all routed connections first.
     for (const socket of this.#sockets) if (this.#routed.has(socket)) this.#port?.admit(socket);
     void this.#port?.close();
     this.#router.close();
@@ -266,8 +266,8 @@ export class RedisEngine implements Engine {
       source: () => (this.#host?.hasBegun === true ? this.#host : null),
       ask: (address) => workerStatus(address, this.#options),
     });
-    // Sentinel clients never log in, so this port has no login timeout. A connection without a certificate stays
-    // unauthenticated, so the port may close it to make room when the port is full.
+    // Sentinel clients never log in, so this port has no login timeout. A connection without a certificate is never
+    // admitted, so it can be evicted when the port is full.
     const port = await this.#listen(listen, false, (socket) => {
       new SentinelConnection(socket.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MILLIS), state);
     });
@@ -299,11 +299,11 @@ const LINE_FEED = 10;
 const REPLIES_BEFORE_LOGIN = /^(?:-|\+R|\+$)/;
 
 /**
- * Detects from a Redis server's replies that a client has logged in. Returns a function that must be given all replies
- * of one connection. That function calls `known` once, when the client has logged in.
+ * Detects from a Redis server's replies that a client has logged in, and then calls `known` once. Pass all replies of
+ * the client's connection to the returned function.
  *
- * Before a login, every reply is a single line: an error, or `+RESET`. Any other reply is therefore taken as a login.
- * That is wrong only for the reply to `QUIT`, which does no harm because the connection then ends.
+ * Before a login, a reply is a single line: an error, or `+RESET`. Any other reply is therefore taken as a login. The
+ * reply to `QUIT` is mistaken for a login too, which does no harm because the connection then ends.
  */
 export function watchForLogin(known: () => void): (replies: Buffer) => void {
   let isKnown = false;

@@ -23,8 +23,8 @@ const MAX_BUSY_BYTES = 4096;
 const MINUS = 0x2d;
 /**
  * Matches blocking commands and subscriptions, whose replies can be triggered by another client's write. Before the
- * drainer closes a connection, it must know whether the client may be waiting in such a command (`mayBeWoken`). To find
- * out, the proxy searches the last MAX_KEPT_BYTES of the client's last chunk of requests for this pattern.
+ * drainer closes a connection, it must know whether the client may be waiting in such a command (`mayBeWoken`). So the
+ * proxy keeps the end of the latest chunk of requests, at most MAX_KEPT_BYTES, and searches it for this pattern.
  */
 const WAITS =
   /(?:^|\*\d+\r\n\$\d+\r\n)(?:B[LR]POP|BRPOPLPUSH|BLMOVE|B[LZ]MPOP|BZPOPM(?:IN|AX)|XREAD(?:GROUP)?|[PS]?SUBSCRIBE)\s/i;
@@ -133,8 +133,8 @@ export class HeldConnection implements Draining {
   stop(): void {
     this.#finish();
     this.#state = 'stopping';
-    // Assume that the client waits in a blocking command. This makes the drainer pause all writes on the server, which
-    // is harmless here, because the other connections are being stopped too.
+    // Assume that the client waits in a blocking command. For such a client, the drainer pauses all writes on the
+    // server. That pause is harmless here, because the other connections are being stopped too.
     this.#mayBeWoken = true;
     this.#readReplies();
     this.#drain();
@@ -153,8 +153,8 @@ export class HeldConnection implements Draining {
     this.#mayBeWoken = WAITS.test(this.#lastRequests?.toString('latin1') ?? '');
     // Keep reading and discard the input, because some clients read no replies until they have written all requests.
     this.#client.resume();
-    // The drainer forgets a connection that has unwritten requests, so add this one again once they are written. The
-    // callback of an empty write runs at that moment.
+    // The drainer forgets a connection whose requests are still queued for the server. So add this connection again
+    // when the queue is empty, which is when the callback of an empty write runs.
     if (this.#server.writableLength > 0) this.#server.write(NOTHING, () => this.#drain());
     this.#drain();
   }

@@ -7,9 +7,9 @@
  * - When the worker leads and the server has executed all entries of earlier terms, the server becomes the primary
  *   (`Primary`). It then executes the commands of clients, and its effects are appended to the log.
  *
- * When an entry of a later term arrives, the primary goes back to being fed, but only if all its effects were
- * committed. Otherwise it holds writes that are not in the log. This class then reports the server as dead, and the
- * worker starts a new server and rebuilds the state.
+ * When an entry of a later term arrives, the primary goes back to being fed. That is impossible if some of its effects
+ * were not committed, because the server then holds writes that are not in the log. In that case, this class reports
+ * the server as dead, and the worker rebuilds the state in a new server.
  */
 
 import { ACCEPTED_DIFFERENCE, FAILING_JOB, NOTABLE_MILLIS, REBUILT_ENGINE } from '../../base/alarms/kinds.ts';
@@ -68,7 +68,7 @@ export class RedisHost implements EngineServer {
    * fed server is taken at this entry.
    */
   #wholeBase: SnapshotBase | null = null;
-  /** The last task that `#inTurn` has queued. These tasks, called turns here, use the server's state one at a time. */
+  /** The last queued "turn". A turn is a task that has the server's state to itself; `#inTurn` runs one at a time. */
   #turn: Promise<unknown> = Promise.resolve();
   #crash: ScriptoriumError | null = null;
   /** True if the server was abandoned because it did not answer in time. */
@@ -213,8 +213,10 @@ export class RedisHost implements EngineServer {
   }
 
   /**
-   * Processes a committed batch. For a fed server, adds the batch's effects to `effects`. A primary has already
-   * executed the effects. Its commit barrier is told of the commit, and can then release the replies to clients.
+   * Processes a committed batch.
+   * - For a fed server, adds the batch's effects to `effects`.
+   * - A primary has already executed the effects. So this only reports the commit to the primary's commit barrier,
+   *   which holds back the replies to clients until their writes are committed.
    */
   #take(batch: EngineBatch, effects: Uint8Array[]): void {
     const role = this.#role;
@@ -235,9 +237,9 @@ export class RedisHost implements EngineServer {
   }
 
   /**
-   * Whether the server may become the primary now. An entry of this worker's own term as leader must have been applied,
-   * because only then is it certain that no entry of an earlier term will follow. The entry that names this engine as
-   * the log's owner must have been applied too (`isNamed`), because no effect can be appended before that.
+   * Whether the server may become the primary now. The worker must lead, and two entries must have been applied:
+   * - An entry of the current term. Only then is it certain that no entry of an earlier term will follow.
+   * - The entry that names this engine as the log's owner (`isNamed`). No effect can be appended before that entry.
    */
   get #mayTakeOver(): boolean {
     const term = this.#log?.leadingTerm() ?? null;
@@ -278,9 +280,8 @@ export class RedisHost implements EngineServer {
     const feed = await Feed.resume(this.control, primary.barrier.committedOffset);
     if (feed === null) throw new Error('the Redis server has executed commands that were never committed');
     this.#role = feed;
-    // The audit must not count the writes and errors from the server's time as the primary. They are no divergence,
-    // because the other servers have copied the primary's data. So let the audit read Redis's counters once, which
-    // gives it a new baseline, and discard its verdict.
+    // The audit watches Redis's counters of writes and errors. What they counted while the server was the primary is no
+    // sign of divergence. So run the audit once to give it a new baseline, and discard its verdict.
     this.#audit.fed();
     await this.#audit.isUntouched();
     this.#audit.hasRefused = false;
@@ -383,9 +384,10 @@ export class RedisHost implements EngineServer {
    * Reports to the worker that the server died while executing log entry `index`, or while loading a snapshot if
    * `index` is null. Returns `error`.
    *
-   * The reports prevent an endless loop of crashes (R33). After several of them, the worker stops before the blamed
-   * entry, or fails if the snapshot is blamed. A timeout is not reported, because the entry may merely be slow. The
-   * next server gets a longer timeout instead.
+   * The reports prevent an endless loop of crashes (R33). After several reports, the worker applies no entries from the
+   * blamed one on. If the snapshot is blamed, the worker fails.
+   *
+   * A timeout is not reported, because the entry may merely be slow. The next server gets a longer timeout instead.
    */
   #blame(error: unknown, index: Index | null): unknown {
     if (!this.#isSilent && this.#crash?.code !== 'CLOSED') this.#options.worker.blame(index);
@@ -426,7 +428,7 @@ export class CrashIsolation {
   #timeoutMillis: number;
   #suspects = { from: 0, to: 0 };
 
-  /** `timeoutMillis` is the initial timeout: how long one command of a client may take. */
+  /** @param timeoutMillis The initial timeout. It equals the time that one command of a client may take. */
   constructor(timeoutMillis: number) {
     this.#timeoutMillis = timeoutMillis;
   }
@@ -444,7 +446,7 @@ export class CrashIsolation {
     this.#timeoutMillis *= 2;
   }
 
-  /** Notes that a server died while it was fed the batches whose first indexes are `from` to `to`. */
+  /** Notes that a server died while being fed consecutive batches. The first begins at `from`, and the last at `to`. */
   diedOver(from: Index, to: Index): void {
     this.#suspects = { from, to };
   }

@@ -69,8 +69,8 @@ export class Primary {
       append: (entry) => log.append(term, entry),
       appendStateHash: (hashes) => log.appendStateHash(term, hashes),
       // The barrier calls `confirm` to check that this worker still leads. If another worker has become the leader,
-      // `catchUp` applies that worker's entries before it resolves, and applying them closes this primary. So the
-      // barrier has ended before it could release a stale reply.
+      // `catchUp` resolves only after the new leader's entries are applied. Applying them closes this primary and ends
+      // the barrier, so no stale reply is released.
       confirm: () => log.catchUp(),
       committed: (offset) => this.#stream.committed(offset),
       dropped: () => this.dropClients(),
@@ -106,11 +106,11 @@ export class Primary {
   }
 
   /**
-   * Copies the server's state, and finds the position in the log to which the copy belongs. Resolves with the copy and
-   * the result of `place`.
-   * @param place - Returns the current position in the log. It is called at the moment when the committed log matches
-   * the copy: all effects in the copy are committed, and no later effect is. That moment may come after the copy was
-   * made, because the server executes commands before their effects are committed.
+   * Copies the server's state, and finds the position in the log that corresponds to the copy. The server executes
+   * commands before their effects are committed, so the copy may at first be ahead of the committed log. Resolves with
+   * the copy and the result of `place`.
+   * @param place - Returns the current position in the log. It is called at the moment when all effects in the copy are
+   * committed, and no later effect is.
    */
   dump<Place>(place: () => Place): Promise<readonly [Dump, Place]> {
     return new Promise((resolve, reject) => {
@@ -197,9 +197,9 @@ const hasLength = (type: number): boolean => type === 0x24 || type === 0x3d || t
 const REFUSAL = /no permissions to run the '([^']+)' command/;
 
 /**
- * Returns a filter that adds an explanation to certain error replies of one connection. Commands that cannot be
- * replicated exactly are blocked through the server's ACL, whose error says only "no permissions". The filter appends
- * the real reason and the remedy. `refused` maps the name of each such command to its reason.
+ * Returns a filter that adds an explanation to certain error replies of one connection. A command is blocked through
+ * the server's ACL if replaying its effects could give different data. The ACL's error says only "no permissions", so
+ * the filter appends the real reason and the remedy. `refused` maps each blocked command's name to that reason.
  *
  * The filter parses replies line by line and skips over string values, so it never changes data that merely looks like
  * such an error.

@@ -31,8 +31,8 @@ type Source = Pick<RedisHost, 'serving' | 'leads' | 'otherLeader'>;
 export interface Caller {
   /**
    * True if the client has shown no certificate, and so must log in with a password. Such a client is forwarded only if
-   * the leader's port asks for passwords. On a forwarded connection, the leader sees this worker's certificate, so a
-   * port without passwords would admit the client without any login.
+   * the leader's port asks for passwords. Otherwise the client would get in without any login, because on a forwarded
+   * connection the leader sees the certificate of this worker.
    */
   readonly needsPassword: boolean;
   /** Called with all replies that the client gets. */
@@ -159,8 +159,8 @@ export class Router {
 }
 
 /**
- * After the leader has changed, a forwarded connection to the old leader is closed once that leader has been silent for
- * this long. The time can be short, because a healthy leader sends its last replies before it hands over leadership.
+ * After a change of leader, a connection to the old leader is closed once it has been silent for this long. The time
+ * can be short, because a healthy leader sends its last replies before it hands over leadership.
  */
 const SILENCE_MILLIS = 250;
 
@@ -212,7 +212,7 @@ class ForwardedConnection {
 
 /** How long the first request of a client waits for a leader. */
 const WAIT_MILLIS = 5000;
-/** How long a client that may have disconnected waits for a leader. It is enough to reach a known, healthy leader. */
+/** Replaces WAIT_MILLIS for a client that may have disconnected. It is long enough to reach a known, healthy leader. */
 const AT_ONCE_MILLIS = 500;
 /** Limit on the bytes that all waiting clients together have buffered. Above it, a client that sends more is paused. */
 const MAX_BYTES = 64 * 1024 * 1024;
@@ -229,8 +229,8 @@ class WaitingClient {
   readonly #since = systemClock.now();
   #requests: Buffer[] = [];
   /**
-   * True if the first attempt to route this client reached no leader. Also true if the requests may be old, because
-   * they may have arrived while this process was stalled. See `isOverdue`.
+   * True if the client's requests are already late: the first attempt to route them reached no leader, or they may have
+   * arrived while this process was stalled.
    */
   #isDelayed = mayBeOld();
 
@@ -243,8 +243,10 @@ class WaitingClient {
   /**
    * Whether the client has waited so long that its requests must not be executed. The usual limit is WAIT_MILLIS.
    *
-   * The limit is stricter for a client that may have disconnected: it is overdue after AT_ONCE_MILLIS, or at once if
-   * `#isDelayed` is set. A client may have disconnected in two cases:
+   * The limit is stricter for a client that may have disconnected, because its old requests could overwrite newer ones
+   * that it has sent elsewhere. Such a client is overdue after AT_ONCE_MILLIS, or at once if `#isDelayed` is set.
+   *
+   * A client may have disconnected in two cases:
    * - It has closed its sending side. It may be gone, or may still be reading, as `nc` does.
    * - Its socket is paused because of MAX_BYTES, so a disconnect would go unnoticed.
    */

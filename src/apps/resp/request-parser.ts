@@ -40,9 +40,7 @@ const MAX_LENGTH_LINE = 32;
 const MAX_DECLARED_WORDS = 2 ** 31 - 1;
 const MAX_DECLARED_BYTES = 512 * 1024 * 1024;
 
-/**
- * The key-value store logs each word with a length field of this size. These fields count towards MAX_REQUEST_BYTES.
- */
+/** Each word counts this many extra bytes towards MAX_REQUEST_BYTES, for its length field in a key-value command. */
 const WORD_HEADER_BYTES = 4;
 
 const EMPTY: Buffer = Buffer.alloc(0);

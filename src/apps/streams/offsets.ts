@@ -1,12 +1,13 @@
 /**
  * Converts between the record indexes of a named log and the offsets that HTTP clients see.
  *
- * An offset has the form `ORIGIN_POSITION`, two numbers of 16 digits. POSITION is twice the number of records before
- * the offset (see POSITIONS_PER_RECORD). ORIGIN is the id of the log epoch of the last record before the offset.
+ * An offset has the form `<origin>_<position>`, two numbers of 16 digits:
+ * - The position is twice the number of records before the offset (see POSITIONS_PER_RECORD).
+ * - The origin is the id of the log epoch that holds the last record before the offset. Origin 0 fits every stream.
  *
- * ORIGIN is needed because indexes are reused: after a restore, and after a stream is deleted and created again. Both
- * begin an epoch with a new id, so an old offset is not mistaken for an offset among the new records. Later epochs have
- * higher ids, so a stream's offsets sort correctly as text. An offset with ORIGIN 0 is valid in every stream.
+ * The origin is needed because record indexes are reused after a restore, and after a stream is deleted and created
+ * again. Both events begin an epoch with a new id, so an old offset cannot be mistaken for one among the new records.
+ * Later epochs have higher ids, so a stream's offsets sort correctly as text.
  */
 import { type Lineage, logIdAt } from '../logs/format/epochs.ts';
 import { malformed } from './refusal.ts';

@@ -21,15 +21,17 @@ import { parseInteger } from './request.ts';
 import type { StreamStore } from './store.ts';
 
 /**
- * How long a long poll waits for a record. The default is that of the protocol's reference server. It must not be
- * shorter, because some clients take the 204 response of a timed-out poll for the end of the stream, and stop reading.
+ * How long a long poll waits for a record. The default equals that of the protocol's reference server. Do not lower it:
+ * a poll that times out is answered with status 204, which some clients mistake for the end of the stream.
  */
 const LONG_POLL_SECONDS = { default: 30, max: 60 };
 /**
- * The time limit for measuring the length of a response's body. If a response needs a `Content-Length`, as in HTTP/1.0,
- * its records are read twice: first to measure them, and then to send them. The response includes only the records that
- * were measured within this time. No header can be sent while measuring, so a proxy must not time out first: the limit
- * is half of nginx's default timeout for response headers.
+ * The time limit for computing a `Content-Length`, which some responses need, as in HTTP/1.0. The records of such a
+ * response are read twice: first to measure them, and then to send them. The response includes only the records that
+ * were measured within this limit.
+ *
+ * The headers cannot be sent until the measuring ends. To keep a proxy from giving up meanwhile, the limit is half of
+ * nginx's default timeout for response headers.
  */
 const MEASURING_MILLIS = 30_000;
 /** The most records requested in one page. The store also ends a page at one mebibyte. */
@@ -39,15 +41,16 @@ interface ReadRequest {
   readonly log: string;
   readonly from: Position | 'oldest' | 'now';
   readonly live: 'long-poll' | 'sse' | null;
-  /** The `stream-cursor` value that the client has echoed (see `nextCursor`), or 0 for none. */
+  /** The last `stream-cursor` response header, as the client sent it back in its URL (see `nextCursor`), or 0. */
   readonly cursor: number;
   readonly timeoutMillis: number;
 }
 
 /** The range of records in one response. */
 interface Span {
-  /** The index of the first record. `end` is the index after the last record. */
+  /** The index of the first record. */
   readonly start: number;
+  /** The index after the last record. */
   readonly end: number;
   /** Whether the span reaches the current end of the stream. */
   readonly isUpToDate: boolean;
@@ -470,20 +473,24 @@ export class Chunk implements Span {
   }
 
   /**
-   * Returns this chunk's part of a larger body that holds the records from `start` up to `end`. The part's length must
-   * not depend on `end`, because `measure` adds up the lengths of the parts first, and may then pick an earlier `end`.
+   * Returns this chunk's part of a larger body that holds the records from `start` up to `end`.
+   *
+   * The part's length must not depend on `end`. If `measure` runs out of time, the body is sent with an earlier `end`
+   * than the one with which its parts were measured.
    */
   asPartOf(start: number, end: number): Uint8Array {
     if (mediaTypeOf(this.stream.contentType) !== JSON_TYPE) return this.body;
-    // The parts must form one JSON array. Only the first keeps its `[`, and all but the last end with `,` instead of
-    // `]`.
+    // Each chunk's body is a JSON array, and the parts must join into a single array. So drop the `[` of every part but
+    // the first, and replace the `]` of every part but the last with a comma.
     const part = this.body.subarray(this.start === start ? 0 : 1);
     return this.end === end ? part : Buffer.from(part).fill(',', part.length - 1);
   }
 
   /**
-   * Encodes the chunk as server-sent events: a data event if it has records, and a control event. `echoedCursor` is the
-   * `cursor` of the client's request, or 0. The control event depends on it, so only the result for 0 is cached.
+   * Encodes the chunk as server-sent events: a data event if the chunk has records, and then a control event.
+   *
+   * @param echoedCursor The `cursor` of the client's request, or 0 for none. It affects the control event, so only the
+   *   encoding for 0 is cached and shared between readers.
    */
   events(echoedCursor: number): Buffer {
     if (echoedCursor !== 0) return this.#encode(echoedCursor);
@@ -516,11 +523,11 @@ const SPACE = 0x20;
 const NEXT_LINE = Buffer.from('\ndata:');
 
 /**
- * Copies `text` into `into` as the data of a server-sent event, starting a new `data:` line at each line break. Clients
- * drop one space after that colon, so a line that begins with a space gets a second space. Returns the length of the
- * result in bytes. If `into` is null, it only computes that length.
+ * Copies `text` into `into` as the data of a server-sent event, and returns the length of the result in bytes. If
+ * `into` is null, only computes that length.
  *
- * It copies byte by byte instead of splitting the text into strings, because a text may have millions of lines.
+ * Each line break starts a new `data:` line. Clients drop one space after `data:`, so a line that begins with a space
+ * gets a second space. A text may have millions of lines, so it is copied byte by byte and not split into strings.
  */
 function copyLines(text: Uint8Array, into: Uint8Array | null): number {
   let length = 0;

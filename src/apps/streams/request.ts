@@ -81,9 +81,7 @@ export function expectedTailIn(exchange: Exchange): Position | null {
   return parseOffset(text.replace(/^"(?:\d+:\d+:)?([\d_]+)(?::[cp])?"$/, '$1'), 'if-match');
 }
 
-/**
- * Returns the retention that the headers request, or null if neither header is present. A value of 0 means no limit.
- */
+/** Parses the two `stream-retention-*` headers, in which 0 means no limit. Returns null if both are absent. */
 export function retentionIn(exchange: Exchange): Retention | null {
   const seconds = integerIn(exchange, 'stream-retention-seconds');
   const bytes = integerIn(exchange, 'stream-retention-bytes');

@@ -58,8 +58,8 @@ export class StreamStore {
   readonly #pages: PageFetcher;
   /**
    * This worker's last TTL renewal of each stream, by stream id. Every read must renew the TTL, but a renewal is a
-   * write. To save writes, all reads before `until` share one renewal. A stream lives `graceMillis` beyond its TTL, so
-   * that it still lasts a full TTL after the last of these reads.
+   * write. To save writes, the reads within `graceMillis` after a renewal share that renewal; `until` is the end of
+   * that period. A stream lives `graceMillis` beyond its TTL, so it still lasts a full TTL after the last such read.
    */
   readonly #renewals = new Map<number, { readonly until: number; readonly answer: Promise<Answer> }>();
   readonly #closing = new AbortController();
@@ -172,8 +172,8 @@ export class StreamStore {
 }
 
 /**
- * Returns whether an operation may be sent again after an unknown outcome. It may if applying it twice does no harm,
- * and the second answer is still correct.
+ * Returns whether an operation may be sent again after an unknown outcome. That is allowed if applying the operation
+ * twice does no harm, and the second answer is still correct.
  */
 const mayRepeat = (operation: StreamOperation): boolean =>
   operation.kind === STREAM_OPERATION.append ? operation.producer !== null : operation.kind !== STREAM_OPERATION.delete;

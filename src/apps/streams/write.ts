@@ -178,9 +178,9 @@ export class Creator {
   /**
    * Submits the operation that creates a stream or a fork.
    *
-   * A fork takes memory, because it copies the source's records that are not yet flushed to a data blob. So forks are
-   * submitted one at a time. The state machine refuses a fork while too many records await a flush, and this method
-   * then retries it.
+   * A fork copies the source's records that are not yet flushed to a data blob, and the copies take memory. To limit
+   * that memory, this method submits one fork at a time, and the state machine refuses a fork while too many records
+   * await a flush. A fork that is refused for this reason is retried until the client leaves.
    */
   #apply(operation: CreateStream, exchange: Exchange): Promise<Answer> {
     if (operation.fork === null) return this.#store.apply(operation, exchange);

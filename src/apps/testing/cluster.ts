@@ -52,8 +52,8 @@ export interface TestClock {
    * clock stops at each due time on the way, and writes a log entry there. So a timer that sets itself again can fire
    * several times.
    *
-   * At the end, `advance` wakes each service whose time has come (see `worker.wakeAt`), and each consumer whose records
-   * are due. It does not wait for those services and consumers.
+   * At the end, `advance` wakes each service whose `worker.wakeAt` time has been reached, and each consumer of a queue
+   * whose records have become due. It does not wait for those services and consumers.
    * @example await cluster.clock.advance(60_000);
    * @throws BAD_OPTION, CLOSED; STATE_MACHINE_FAILED if timers set each other without delay for 1,000 entries;
    * COMMAND_FAILED, with the timer's error, if a timer has thrown since the previous `advance`. After an error, the
@@ -87,7 +87,7 @@ export interface TestCluster<Of extends Machine = Machine> {
    */
   restart(): Promise<void>;
   /**
-   * Restarts one worker after the other with new code or new settings. Resolves when both workers run the new code,
+   * Restarts one worker after the other with new code or new settings. When both workers run the new code, resolves
    * with a client that has the new machine's type. Without the option `settings`, the current settings are kept.
    * @example const seats = await cluster.deploy(version2);
    * @throws CHANGE_REFUSED if the new code cannot take over, as when a migration throws. The old code keeps serving.
@@ -209,11 +209,11 @@ class OneAtATime {
 
 const FIRE = Uint8Array.of(FIRE_TIMERS);
 /**
- * Timers that set each other without delay would keep the time from advancing, so `fireAllDue` limits how many log
- * entries it writes. It may write the entries needed to fire the timers that were already pending, plus this many.
+ * Limits the log entries that `fireAllDue` writes, not counting those needed for the timers that were already pending.
+ * Without a limit, timers that set each other without delay would keep the time from ever advancing.
  */
 const MAX_CHAIN_ENTRIES = 1000;
-/** Timers cannot fire while too many records of named logs are unflushed. This is the pause before the next try. */
+/** How long `fireAllDue` pauses if no timer may fire until records of named logs have been flushed (`mustWait`). */
 const FLUSH_PAUSE_MILLIS = 50;
 
 interface Timers {
@@ -229,8 +229,9 @@ class MovableClock {
   readonly #startedAt: number | null;
   #advancedMillis = 0;
   /**
-   * One function for each pending timeout of `source.setTimer` (below), which makes that timeout fire now. Services use
-   * these timeouts to wait for a log timestamp. They count real time, so `advance` fires them after the clock jumps.
+   * One function for each pending timeout of `source.setTimer` (below). Calling the function fires the timeout now.
+   * Services set such a timeout to wait for a log timestamp. A timeout runs in real time and would miss a jump of this
+   * clock, so `advance` fires all of them after the jump.
    */
   readonly #sleepers = new Set<() => void>();
 

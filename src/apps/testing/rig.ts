@@ -96,7 +96,7 @@ export class Rig {
     return worker;
   }
 
-  /** Stops all servers. Kills the workers, because a graceful stop would try to transfer leadership, in vain. */
+  /** Stops all servers. Kills the workers, because in a graceful stop the leader would look for a successor in vain. */
   async stopAll(): Promise<void> {
     const workers = [...this.workers.values()];
     this.workers.clear();

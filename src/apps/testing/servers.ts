@@ -93,9 +93,9 @@ export class Servers {
         return statuses.every(({ code }) => code === next.bundle.hash) || undefined;
       });
     } catch (error) {
-      // CODE_MISSING means that the log belongs to a machine with a different name than the new one. That affects only
-      // the restarted worker, and the other worker still serves. If `#watch` has recorded this error in `#failure`,
-      // clear it, or the `#roll` back to the old release would reject with it too.
+      // CODE_MISSING means that the new machine's name differs from the name in the log. Only the restarted worker is
+      // affected, and the other still serves. `#watch` may have recorded the error in `#failure`. Clear that field, or
+      // the return to the old release would reject with the same error.
       const isOtherMachine = isScriptoriumError(error) && error.code === 'CODE_MISSING';
       if (isOtherMachine) this.#failure = null;
       await this.#roll(old);

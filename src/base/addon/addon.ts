@@ -3,8 +3,8 @@
  * checks all arguments, and throws plain errors whose `code` is listed in errors.ts. To use a journal, import
  * src/storage/journal.ts, which wraps and documents `NativeJournal`.
  *
- * This file also loads where there is no native binary, so that a client runs on any system. The few functions that a
- * client needs, such as checksums, then fall back to JavaScript.
+ * This file can be imported even without the native binary, so that a client runs on any system. The few functions that
+ * a client needs, such as checksums, then fall back to JavaScript.
  */
 import { loadBinary } from './binary.ts';
 import type {
@@ -292,14 +292,15 @@ function plainSumBlocks(data: Uint8Array, sums: Uint8Array): void {
 export const sumBlocks: (data: Uint8Array, sums: Uint8Array) => void = binary?.sumBlocks ?? plainSumBlocks;
 
 /**
- * Makes this process's sockets close sooner if it is killed, so that other servers notice sooner. Linux frees a dead
- * process's memory before it closes the sockets, which is slow for a large heap. This function starts a helper process
- * that shares the memory, so the memory is freed later, when the helper exits. Returns the helper's process id, or 0 if
- * the system does not allow such a helper.
+ * Makes this process's sockets close sooner if the process is killed, so that other servers notice its death sooner.
+ *
+ * Linux frees a dead process's memory before it closes the sockets, and freeing a large heap is slow. This function
+ * starts a helper process that shares the memory, which is then freed only when the helper exits. Returns the helper's
+ * process id, or 0 if the system does not allow such a helper.
  */
 export const holdMemory: () => number = () => addon().holdMemory();
 
-/** Gives memory that native code has freed back to the kernel. Until then, it counts as used by this process. */
+/** Makes the native allocator return its free memory to the kernel, which otherwise counts that memory as used. */
 export const releaseFreedMemory: () => Promise<void> = async () => binary?.releaseFreedMemory();
 
 /** Like `releaseFreedMemory`, but blocks for about 150 ms per GiB. Do not call it in a thread that runs Raft. */

@@ -16,11 +16,11 @@ interface DenoGlobal {
 /** Returns the reason why no binary can load in this environment, or null if it is worth trying. */
 function obstacle(): string | null {
   if (process.platform !== 'linux') return `it needs Linux, and this is ${process.platform}`;
-  // Detect whether a bundler has packed this file into a bundle, where the binary cannot be found. A CommonJS bundle
-  // has no `import.meta.url`. In any other bundle, the relative path to the package's root would be wrong.
+  // The binary cannot be found if a bundler has packed this file into a bundle. `import.meta.url` is then undefined
+  // (in a CommonJS bundle), or is the URL of the bundle.
   if (!String(import.meta.url).includes('/base/addon/binary.js'))
     return 'it cannot be bundled; tell the bundler that the package `scriptorium` is external';
-  // Check the permission before loading. Otherwise Deno would prompt a user who only needs a client.
+  // Without the permission, Deno would prompt for it on loading, even in a program that needs only the client.
   const deno = (globalThis as DenoGlobal).Deno;
   if (deno !== undefined && deno.permissions.querySync({ name: 'ffi' }).state !== 'granted')
     return 'run Deno with --allow-ffi';
@@ -44,8 +44,8 @@ export function loadBinary(): unknown {
 
 /** Returns instructions for building the binary, which differ between a checkout and an installed package. */
 function remedy(): string {
-  // Find the package's root by editing the path as text, not with `path.join`. Some deployment tools analyse the code
-  // to find the files that it uses. They would evaluate `path.join`, and copy the whole directory that it names.
+  // Find the package's root by editing the path as text, not with `path.join`. Some deployment tools evaluate calls of
+  // `path.join` to find the files that the code uses, and would then copy the whole root directory.
   const root = fileURLToPath(import.meta.url).replace(/\/dist\/src\/base\/addon\/binary\.js$/, '');
   if (existsSync(`${root}/scripts/setup.mjs`)) return 'run `npm run setup` in the checkout';
   return (

@@ -30,8 +30,8 @@ export type Severity = 'bad' | 'warning';
  */
 export interface AlarmKind {
   /**
-   * The name of the kind. It stays the same even if the severity changes. The metric `scriptorium_alarms` has this name
-   * as a label.
+   * The name of the kind. Two kinds with the same code count as one kind, even if their severities differ. The metric
+   * `scriptorium_alarms` has the code as a label.
    */
   readonly code: string;
   /** How serious the problem is. While an alarm is `bad`, `scriptorium status` fails. */
@@ -151,8 +151,8 @@ export class Alarms {
   }
 
   /**
-   * Returns a view of the same list, for work that ends when `signal` is aborted. The abort also ends the alarms that
-   * were raised through the view, except those with `forMillis`.
+   * Returns a view of the same list, for work that ends when `signal` is aborted. The abort ends the alarms that were
+   * raised through the view. An alarm with `forMillis` is an exception, and lasts for its full time.
    */
   until(signal: AbortSignal): Alarms {
     const view = new Alarms(this.#log, this.#clock);

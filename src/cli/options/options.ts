@@ -38,8 +38,8 @@ export const refuse = (given: unknown, rule: string): never => {
 export const badOption = (message: string): ScriptoriumError => new ScriptoriumError('BAD_OPTION', message);
 
 /**
- * Parses one value, and throws BAD_OPTION if it is invalid. `named` tells the user where the value came from, such as
- * the name of a flag. It begins the error message.
+ * Parses one value, and throws BAD_OPTION if it is invalid.
+ * @param named Where the value came from, such as the name of a flag. The error message begins with this text.
  */
 export function parseOption<T>(option: Option<T>, given: unknown, named: string): T {
   try {

@@ -117,8 +117,8 @@ export async function readContacts(settings: ClusterAccess, named: readonly stri
 }
 
 /**
- * The value of `--machine` that selects the built-in state machine for named logs. Programs import the named logs under
- * the same name.
+ * The value of `--machine` that selects the built-in state machine for named logs. It is also the module name that
+ * programs import.
  */
 const NAMED_LOGS_PACKAGE = 'scriptorium/logs';
 

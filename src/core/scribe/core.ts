@@ -118,7 +118,7 @@ export class ScribeCore {
     this.#commit = start.commit.index < start.logStart.index ? start.logStart : start.commit;
     this.#now = now;
     // The scribe may have crashed after storing a snapshot but before dropping the entries it covers, so drop them now.
-    // There is no need to check `mayStore` here: it was checked before the snapshot was stored.
+    // The check that this scribe may store snapshots (`mayStore`) was already made when the snapshot was stored.
     if (start.snapshot !== null) this.#dropCovered(start.snapshot);
   }
 
@@ -189,8 +189,8 @@ export class ScribeCore {
 
   /**
    * The leader whose appends the fast path may handle until the next step, or null if the fast path must not run. The
-   * fast path can only add entries of the term with which the log already ends, so that term must be the leader's. The
-   * scribe must also have no other work, such as a vote request, a fetch or a repair.
+   * log must already end with an entry of the leader's term, because the fast path cannot begin a new term. The scribe
+   * must also have no other work, such as a vote request, a fetch or a repair.
    */
   get fastPathLeader(): Readonly<Leader> | null {
     const { leader } = this.#currentLeader;
@@ -277,8 +277,8 @@ export class ScribeCore {
         break;
       case 'damaged':
         this.#repair.damage(event.from, event.to);
-        // Some acknowledgements may be held back until term and vote are durable, and may cover the damaged entries.
-        // Discard those acknowledgements. `#acknowledge` then sends a new one at the end of this step (R29).
+        // Acknowledgements that `#sendDurably` is still holding back may cover the damaged entries, so discard them.
+        // `#acknowledge` then sends a new acknowledgement at the end of this step (R29).
         if (this.#hardState.retract()) this.#acknowledged = 0;
         break;
       case 'repaired':
@@ -534,8 +534,8 @@ export class ScribeCore {
     const commit = Math.min(message.commit, leader.matched.index);
     if (commit <= this.#commit.index) return;
     this.#commit = this.#log.terms.idAt(commit);
-    // Save the commit index on disk. The exception is an append with `echo` and no new batches, which the leader sends
-    // to confirm its leadership for a read. A read must not cause a disk write.
+    // Save the commit index on disk, unless the append only asks for an immediate reply (`echo`). The leader sends such
+    // appends to confirm its leadership for a read, and a read must not cause a disk write.
     if (hasNewBatches || !message.echo) this.#log.saveCommitHint(this.#commit);
   }
 
@@ -550,8 +550,8 @@ export class ScribeCore {
     if (id.term > this.#hardState.current.term) this.#adopt({ term: id.term, votedFor: null });
     if (id.index > this.#commit.index) this.#commit = id;
     this.#log.startAfter(snapshot);
-    // `startAfter` may have dropped the whole log, including entries after the snapshot that matched the leader's. That
-    // happens only if the leader or the snapshot is faulty. Those entries are gone, so they must not be acknowledged.
+    // If the leader or the snapshot is faulty, `startAfter` may have dropped the whole log up to and including
+    // `leader.matched`. Forget the match then, so that entries that are gone are not acknowledged.
     const { leader } = this.#currentLeader;
     if (leader !== null && leader.matched.index > this.#log.tail.index) leader.matched = ORIGIN;
     this.#repair.forgetDropped();
@@ -579,8 +579,8 @@ export class ScribeCore {
    */
   #agreed(leader: Leader): EntryId {
     const { terms, durableTail } = this.#log;
-    // A snapshot may have moved the start of this log past the last entry that is known to match the leader's log. The
-    // leader's log may not reach that new start, so acknowledge only the matching entry.
+    // A snapshot may have moved the start of this log past `leader.matched`. The leader's log may end before that new
+    // start, so acknowledge no more than `leader.matched`.
     if (leader.matched.index < terms.base.index) return leader.matched;
     const held = Math.min(leader.matched.index, durableTail.index);
     const lost = this.#repair.firstIn(this.#commit.index + 1, held);
@@ -630,9 +630,10 @@ export class ScribeCore {
   }
 
   /**
-   * Returns true if a worker's message must be ignored because its term is implausibly far ahead (P26). However, a
-   * scribe without a live leader may really be that far behind. Such a scribe raises its own term by MAX_TERM_JUMP for
-   * each ignored message, until it is close enough to accept the worker's messages.
+   * Returns true if a worker's message must be ignored because its term is implausibly far ahead (P26).
+   *
+   * A scribe without a live leader may really be that far behind. So such a scribe also raises its own term by
+   * MAX_TERM_JUMP for each ignored message, until it is close enough to accept the worker's messages.
    */
   #rejectsFarTerm(term: Term, worker: WorkerIdentity): boolean {
     if (!this.#jumpsTooFar(term)) return false;

@@ -43,14 +43,14 @@ type Peers = ReadonlyMap<PeerKey, Peer>;
  * the leader's link closes (R9). Leases are not stored on disk. So after a restart, a scribe assumes that it has just
  * granted the longest possible lease (R10).
  *
- * The promise has one exception. A leader that asks another worker to take over lifts it, so the scribe may vote for
- * that worker.
+ * The promise has one exception, a leadership transfer. If the leader has asked another worker to take over, the scribe
+ * may vote for that worker.
  */
 class VotePromise {
   readonly #maxMillis: number;
   /** When the promise ends. It never moves to an earlier time. */
   #until = Number.NEGATIVE_INFINITY;
-  /** The term of the leader that got the promise. A leader of an earlier term cannot lift the promise. */
+  /** The term of the leader that got the promise. A transfer by a leader of an earlier term is no exception. */
   #term: Term;
 
   /**
@@ -93,8 +93,8 @@ export class CurrentLeader {
   readonly #promise: VotePromise;
   #leader: Leader | null = null;
   /**
-   * When to tell the workers that the leader is gone. Set if the leader's link closes during a lease, because no
-   * election can succeed before the lease expires.
+   * When to tell the workers that the leader is gone. If the leader's link closes during a lease, the notice is delayed
+   * until the lease expires, because no election can succeed earlier. Infinity if no notice is pending.
    */
   #noticeAt = Number.POSITIVE_INFINITY;
 

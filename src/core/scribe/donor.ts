@@ -48,9 +48,9 @@ export class ScribeReads {
       read: null,
     });
     const { terms, durableTail } = this.#log;
-    // If this log does not contain `prev`, the reply is normally `conflict`, with an earlier entry to retry from. But
-    // no retry can start before `terms.base`, the last entry that was dropped. So the reply is `gone` if `prev` lies
-    // before `terms.base`, or if the two have the same index but different terms.
+    // If this log does not contain `prev`, the reply is normally `conflict`, and names an earlier entry to retry from.
+    // But a retry cannot start before `terms.base`, the last entry that this log has dropped. So the reply is `gone` if
+    // `prev` lies before `terms.base`, or has the index of `terms.base` but a different term.
     const isAtStart = read.prev.index === terms.base.index && !terms.holds(read.prev);
     if (read.prev.index < terms.base.index || isAtStart) return now('gone', terms.base);
     if (read.asOf !== null && !this.#holdsDurably(read.asOf)) return now('unable');
@@ -68,8 +68,8 @@ export class ScribeReads {
     const range = { token, from: read.prev.index + 1, to: damaged === null ? last : damaged - 1, maxBytes };
     assert(range.from > terms.base.index && range.from <= range.to, 'a read covers entries that are in the log');
     assert(range.to <= durableTail.index, 'only durable entries are served');
-    // A stub is a bulk batch without its content. Even a reader that accepts stubs gets them only for committed
-    // batches. It may become leader, and must then replicate the uncommitted batches with their full content.
+    // A stub is a bulk batch without its content. Only committed batches are sent as stubs, because the reader may
+    // become leader, and must then replicate the uncommitted batches with their full content.
     return { send: null, read: read.takesStubs === true ? { ...range, stubsThrough: commit.index } : range };
   }
 

@@ -23,10 +23,10 @@ import {
 } from '../types.ts';
 
 /**
- * Returns the configuration that was in force at the start of the log, as a list of one item. Returns an empty list if
- * the log has never dropped any entries. The entry that held this configuration has been dropped, so the configuration
- * comes from the snapshot that ends at `logStart`. If the scribe lacks that snapshot, the item's `configuration` is
- * null, which means unreadable.
+ * Returns the configuration that was in force at the start of the log, as a list of at most one item:
+ * - If the log has never dropped any entries, the list is empty.
+ * - Otherwise the configuration's entry has been dropped, so the item comes from the snapshot that ends at `logStart`.
+ * - If the scribe lacks that snapshot, the item has `configuration: null`, which stands for "unreadable".
  */
 function baseConfiguration({ snapshot, logStart }: ScribeStart): readonly FoundConfiguration[] {
   if (logStart.index === 0) return [];
@@ -122,9 +122,10 @@ export class ScribeLog {
   }
 
   /**
-   * True if an append of `batches` after the entry `prev` shows that the sender's log cannot contain `terms.base`, the
-   * last entry that this scribe has dropped. That is so if the append has a different term at the index of
-   * `terms.base`, or a higher term at an earlier index (terms never decrease along a log).
+   * True if an append shows that the sender's log cannot contain `terms.base`, the last entry that this scribe has
+   * dropped. The append consists of `batches`, which follow the entry `prev`. It contradicts `terms.base` if it has:
+   * - a different term at the same index, or
+   * - a higher term at an earlier index, because terms never decrease along a log.
    */
   contradictsStart(prev: EntryId, batches: readonly Batch[]): boolean {
     const { base } = this.terms;
@@ -166,8 +167,8 @@ export class ScribeLog {
   /**
    * Drops all entries up to `id`, the last entry of a snapshot.
    *
-   * The log may not contain that entry, because the log is too short or ends with entries of a deposed leader. Then the
-   * whole log is dropped. That can take two journal writes: one truncates the log's end, and the other its start. A
+   * If the log does not contain that entry, the whole log is dropped. This happens if the log is too short, or ends
+   * with entries of a deposed leader. Dropping it can take two journal writes, `truncateSuffix` and `truncatePrefix`. A
    * crash between them does no harm: when the scribe restarts, it finds the snapshot and drops the log again.
    */
   #dropThrough(id: EntryId): void {

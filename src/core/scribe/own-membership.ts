@@ -2,10 +2,11 @@
  * What a scribe knows about its own membership. It has two sources: the configurations in its log, and notices, which
  * are messages in which a worker tells the scribe the configuration.
  *
- * The scribe votes only if its log lists it as a member. Members are identified by storage uuid, so a scribe on a
- * replacement disk counts as a new scribe. It must, because that disk does not remember the old disk's votes. A new
- * scribe stores entries before it may vote (R26). A scribe that a committed configuration has removed does not vote
- * (R27).
+ * The scribe votes only if its log lists it as a member. A new scribe stores entries before it may vote (R26). A scribe
+ * no longer votes once a committed configuration has removed it (R27).
+ *
+ * Members are identified by storage uuid, so a scribe on a replacement disk counts as a new scribe. This is necessary
+ * because the new disk does not remember the old disk's votes.
  */
 
 import { type ConfigurationNotice, type PeerKey, scribeKey } from '../messages.ts';
@@ -53,15 +54,17 @@ export class OwnMembership {
   }
 
   /**
-   * True if this scribe may store entries: it is a member, or a new scribe that is copying the log. If its logged
-   * configuration is unreadable, it may store entries (but not vote) once a worker's notice lists it as a member (R29).
+   * True if this scribe may store entries. It may in three cases:
+   * - It is a member.
+   * - It is a new scribe that is copying the log.
+   * - The configuration in its log is unreadable, but a worker's notice lists it as a member. It may not vote (R29).
    */
   get mayStore(): boolean {
     if (this.isMember || isNonVoter(this.newest.configuration, this.#storageUuid)) return true;
     return this.#log.isConfigurationLost && this.#notice !== null && this.#isIn(this.#notice.configuration);
   }
 
-  /** True if a leader must resend the cluster configuration, because this scribe's disk cannot read its own copy. */
+  /** True if a leader must resend the cluster configuration, because the copy on this scribe's disk is unreadable. */
   get needsConfiguration(): boolean {
     return this.#log.isConfigurationLost && !this.mayStore;
   }

@@ -16,8 +16,8 @@ import type { ScribeLog } from './log.ts';
 /** Maximum bytes of entries in one request. */
 const CHUNK_BYTES = 128 * 1024;
 /**
- * The number of the first repair request. A scribe that catches up also sends `read` requests (fetch.ts, R16), which it
- * numbers from 1. Repairs start far above those numbers, so that the replies cannot be confused.
+ * The number of the first `read` request that a repair sends. The scribe also sends `read` requests to catch up
+ * (fetch.ts, R16), and numbers those from 1. Repairs start far higher, so that the replies cannot be confused.
  */
 const FIRST_REQUEST = 2 ** 32;
 
@@ -99,7 +99,7 @@ export class ScribeRepair {
     if (this.#task?.peer === peer) this.#task.request = null;
   }
 
-  /** Called when part of a large reply has arrived. That shows that the peer is alive, so its deadline is extended. */
+  /** Called when part of a large reply has arrived. The peer is thus alive, so the attempt's deadline is extended. */
   moving(from: PeerKey, now: number): void {
     if (this.#task?.peer === from && !this.#task.answered) this.#task.deadline = now + this.#timeoutMillis;
   }
@@ -118,7 +118,7 @@ export class ScribeRepair {
     return found;
   }
 
-  /** Returns the `batches` from the leader whose local copies are damaged. They can replace those copies. */
+  /** Returns those of the leader's `batches` that can replace a damaged batch in this scribe's log. */
   offered(batches: readonly Batch[]): readonly Batch[] {
     if (this.#damaged.length === 0) return [];
     return batches.filter(

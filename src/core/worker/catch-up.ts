@@ -21,9 +21,9 @@ import type { WorkerState } from './state.ts';
 /** Minimum size of a catch-up read in bytes, used for scribes on a very slow link. */
 const MIN_READ_BYTES = 16 * 1024;
 /**
- * Makes reads grow slowly, so as not to overload a link. After a read that returned as much as its size allows, the
- * size of later reads grows by 1/16. The estimate of how many entries a read returns (`#entriesPerRead`) is also slow
- * to rise: if the read returned more entries than estimated, the estimate rises by 1/16 of the difference.
+ * Makes two numbers grow slowly, so as not to overload a link. After a read that has used its whole byte limit:
+ * - The byte limit of later reads (`#readBytes`) grows by 1/16.
+ * - If the read returned more entries than estimated (`#entriesPerRead`), the estimate rises by 1/16 of the excess.
  */
 const GROWTH_DIVISOR = 16;
 /** After this many wrong guesses of the term of one piece's `prev`, the worker stops reading from that donor. */
@@ -213,8 +213,8 @@ export class CatchUp {
   }
 
   /**
-   * Stores a valid answer. If the read was of full size, also updates the size of later reads, and the estimate of how
-   * many entries a read returns.
+   * Stores a valid answer. After a full-size read, as defined at `#entriesPerRead`, also updates that estimate and
+   * raises the byte limit of later reads.
    */
   #keep(piece: Piece, { batches, commit }: ReadReply): void {
     assert(piece.answer === null, 'a piece is answered only once');
@@ -258,8 +258,8 @@ export class CatchUp {
       this.#pieces.shift();
       const { batches, commit } = head.answer;
       const fresh = missingBatches(log.tail, head.prev, batches);
-      // The piece was requested right after this log's last entry, and yet does not continue the log. So the donor's
-      // first batch begins before the end of this log. Batches are never split, so that donor is faulty.
+      // The donor was asked for the entries right after this log's last entry, but sent a batch that straddles the end
+      // of this log. This log ends at a batch boundary, and batches are never split, so that donor is faulty.
       if (fresh === null && sameId(head.prev, log.tail)) this.#giveUp(head.donor);
       if (fresh === null || fresh.length === 0) continue;
       for (const batch of fresh) this.#state.append(batch);
@@ -298,8 +298,8 @@ export class CatchUp {
 
   /**
    * Requests the entries after `prev`. Returns the new piece, or undefined if no read can start now.
-   * @param before - The index of the last wanted entry, or infinity. The donor is not told this index. It serves only
-   * to ask for fewer bytes if few entries are wanted, so the answer may end earlier or later.
+   * @param before - The index of the last wanted entry, or infinity. If few entries are wanted, the request gets a
+   * lower byte limit. The donor is told only that limit, so its answer may end earlier or later than this index.
    */
   #ask(prev: EntryId, before: Index): Piece | undefined {
     const hasSpace = this.#underWay().length < MAX_CATCH_UP_READS && this.#pieces.length < 2 * MAX_CATCH_UP_READS;

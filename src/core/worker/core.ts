@@ -72,8 +72,8 @@ export class WorkerCore {
   /** Non-null if and only if the role is `leader`. */
   #leadership: Leadership | null = null;
   /**
-   * Non-null while this worker waits to lead again in the same term, after it has lost its quorum as leader. It leads
-   * again if the quorum returns before another worker is elected.
+   * Non-null while this worker is a former leader that has lost its quorum. It resumes leading in the same term if the
+   * quorum returns before another worker is elected.
    */
   #resumption: Resumption | null = null;
   /** True if the last election was started by a leadership transfer. */
@@ -121,8 +121,8 @@ export class WorkerCore {
     return this.#state.missingEntry?.index ?? this.#state.halted;
   }
   /**
-   * A committed entry that is missing from the leader's log, or, while no worker leads, from the most up-to-date log
-   * among the scribes (R31). Null if no such entry is known.
+   * A committed entry that the leader's log lacks (R31). While no worker leads, a committed entry that even the most
+   * up-to-date scribe lacks. Null if no such entry is known.
    */
   get missingEntry(): MissingEntry | null {
     return this.#state.missingEntry;
@@ -475,8 +475,8 @@ export class WorkerCore {
     const { now, options, random } = this.#state;
     if (result.kind === 'won') this.#lead(result.term, result.caughtUp);
     else if (result.kind === 'leader-lives') {
-      // A commit quorum is in contact with a live leader, and no leader was elected in a term above `result.term`. So
-      // if another server has told this worker of a leader in such a term, that report was false. Forget the reported
+      // A commit quorum is in contact with a live leader, and its replies prove that no leader was elected in a term
+      // above `result.term`. If this worker has heard of such a leader, the report was false. Forget the reported
       // leader, or its high term would keep this worker from following the real one (P26).
       if ((this.#state.leader?.term ?? 0) > result.term) {
         this.#following.forgetLeader();

@@ -38,10 +38,10 @@ export class DiskWatch {
 }
 
 /**
- * True if the answer shows that a scribe has lost data.
+ * Returns true if a scribe's answer to a probe shows that the scribe has lost data.
  *
  * @param acknowledged the last entry that the scribe has acknowledged to the leader.
- * @param term the leader's term, in which the scribe did so.
+ * @param term the leader's term, in which the scribe sent that acknowledgement.
  */
 export function isMissing(answer: ProbeReply, acknowledged: EntryId, term: Term): boolean {
   // If the scribe has seen a higher term, a newer leader may have replaced its entries. A missing entry then does not

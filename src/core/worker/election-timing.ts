@@ -24,8 +24,8 @@ const LAG_PER_DOUBLING = 0.0125;
 const MAX_FOR_LAG = 0.25;
 
 /**
- * Each report of a lost leader includes the answer that the scribe would give to an election probe (a pre-vote). An
- * election that starts with a quorum of these `answers` can skip the probe. `since` is when the first report arrived.
+ * The answers that the scribes would give to an election probe (a pre-vote). Each report of a lost leader includes one.
+ * With a quorum of these `answers`, an election can skip the probe. `since` is the arrival time of the first report.
  */
 export interface ProbeResults {
   readonly answers: ReadonlyMap<PeerKey, ProbeReply>;
@@ -44,8 +44,8 @@ export class ElectionTiming {
   /**
    * The loss of the leader, as this worker has noticed it. Null while the leader is believed to be alive.
    * - `at` is when this worker noticed the loss, and `term` is the lost leader's term.
-   * - `waitShare` is a random delay, as a share of the election timeout. It takes the place of a turn as long as no
-   *   quorum of scribes has reported the loss.
+   * - `waitShare` is a random delay, as a share of the election timeout. Until a quorum of scribes has reported the
+   *   loss, the worker waits for this delay instead of for its turn.
    */
   #missed: { readonly at: number; readonly term: Term; readonly waitShare: number } | null = null;
   /** True if this worker has used its turn to start an election. Later attempts wait for the election timeout. */
@@ -137,7 +137,7 @@ export class ElectionTiming {
     });
   }
 
-  /** The highest turn that a scribe has assigned to this worker, plus 1 if it is still connected to the leader. */
+  /** The highest turn that a scribe has assigned to this worker, plus 1 if the worker is still linked to the leader. */
   get #turn(): number {
     assert(this.#reports.size > 0, 'a turn comes from the report of a scribe');
     const { leader } = this.#state;

@@ -102,9 +102,9 @@ export class Election {
   }
 
   /**
-   * Starts the election. A scribe that reports the loss of its leader includes the answer that it would give to a
-   * probe. `answers` holds such answers. If they already come from a quorum, no probe is needed (R9). Otherwise this
-   * method probes all scribes.
+   * Starts the election. When a scribe reports the loss of its leader, the report includes the answer that the scribe
+   * would give to a probe. `answers` holds the answers from such reports. If they already come from a quorum, no probe
+   * is needed (R9). Otherwise this method probes all scribes.
    */
   begin({ answers, since }: ProbeResults): ElectionResult {
     this.#probedAt = since;
@@ -199,9 +199,9 @@ export class Election {
   }
 
   /**
-   * Sends the configuration to a voter that cannot read its own copy. That voter needs the addresses in it, to find the
-   * scribes that could repair its log. It cannot wait for a leader to send them, because electing a leader may need its
-   * vote. This message alone does not let it vote: it votes again only when the damaged entry is repaired (R26, R29).
+   * Sends the configuration to a voter that cannot read its own copy. The voter needs the addresses of the scribes that
+   * could repair its log. The voter cannot wait for a leader to send them, because electing a leader may need its vote.
+   * This message alone does not restore the vote: the damaged entry must be repaired first (R26, R29).
    */
   #sendConfiguration(to: PeerKey, term: Term): void {
     const { configuration } = this.#state;
@@ -230,16 +230,16 @@ export class Election {
         says(({ leaderLive }) => leaderLive),
       );
     if (!leaderIsAlive) return GOING;
-    // Any elected leader had a vote from a member of this commit quorum, because the two quorums overlap. So no leader
-    // was elected in a term above the highest that this quorum reports.
+    // A commit quorum has reported terms of at most `term`. Every elected leader had a vote from one of those scribes,
+    // because each vote quorum overlaps each commit quorum. So no leader was elected in a term above `term`.
     const term = this.#settledTermOf(isCommitQuorum);
     this.#adoptFarTerm(term);
     return { kind: 'leader-lives', term };
   }
 
   /**
-   * If the terms reported so far differ by more than MAX_TERM_JUMP, some of them must be wrong. Waits briefly for the
-   * other scribes, whose answers can show which terms to believe (P26).
+   * If the settled term is more than MAX_TERM_JUMP above the lowest reported term, some reports must be wrong. The
+   * election then waits briefly for the other scribes, whose answers can show which terms to believe (P26).
    */
   #awaitOthers(): void {
     const isFarApart = this.#settledTerm - Math.min(...this.#reportedTerms) > MAX_TERM_JUMP;
@@ -262,7 +262,8 @@ export class Election {
    * Reads the entries that this worker lacks from the scribe with the most up-to-date log (R5), then asks for votes.
    *
    * The last entries of that log may be unreadable on every scribe that has them. The election then ignores those
-   * scribes, provided that the others still form a vote quorum. Entries that a vote quorum lacks were never committed.
+   * scribes, provided that the others still form a vote quorum. This is safe, because an entry that a whole vote quorum
+   * lacks was never committed.
    */
   #fetchMissing(): ElectionResult {
     assert(this.#catchUp === null, 'an election runs one catch-up at a time');
@@ -288,8 +289,8 @@ export class Election {
     const target = answers.reduce((best, [, { tail }]) => (compareIds(tail, best) > 0 ? tail : best), log.tail);
     if (sameId(target, log.tail)) return this.#caughtUp();
     if (target.index <= this.#state.commit) {
-      // `target` is newer than this worker's tail, yet does not reach past the commit index. So that log lacks a
-      // committed entry (R31).
+      // The log that ends at `target` must lack a committed entry (R31): it is more up to date than this worker's log,
+      // yet does not reach past this worker's commit index.
       this.#isRefuted = true;
       return this.#retryWithout(target);
     }
@@ -359,7 +360,8 @@ export class Election {
     const terms = this.#reportedTerms;
     const plausible = [...terms, this.#state.term].filter((term) => term - settled <= MAX_TERM_JUMP);
     const { leader, options, random } = this.#state;
-    // Without a known leader, skip a random number of terms. The option `termSpread` explains why.
+    // Without a known leader, skip a random number of terms. Scribes that were restored from old disks may have
+    // forgotten their votes, and could otherwise elect this worker for a term that another worker has led (R2).
     const skipped = leader === null ? Math.floor(random() * options.termSpread) : 0;
     this.#term = Math.max(...plausible, settled) + 1 + skipped;
     if (this.#term > MAX_INTEGER) return; // the range of terms is used up, so the election just times out
@@ -399,8 +401,8 @@ export class Election {
     if (reply.reason !== 'granted') this.#state.hearTerm(reply.term);
     const { configuration } = this.#state.configuration;
     const granted = (uuid: StorageUuid): boolean => this.#isGrant(this.#votes.get(scribeKey(uuid)));
-    // A worker with an uncommitted stub must not lead, because it could not replicate that entry. `#fetchMissing` has
-    // dropped such stubs, but during a transfer the old leader may have sent another. `wholeAfter` is the last stub.
+    // Lose if the last stub (`wholeAfter`) is uncommitted, because a leader could not replicate it. `#fetchMissing` has
+    // dropped all uncommitted stubs, but during a transfer the old leader may have sent a new one since.
     if (this.#state.log.wholeAfter.index > this.#state.commit) return LOST;
     // The log can end in a term above the election's term only if a faulty peer has sent such entries. This worker
     // could append nothing after them, because terms in a log never decrease.

@@ -82,8 +82,8 @@ class Progress {
 
   /**
    * Returns true if the window has room for another append. The window starts small and grows by the bytes that are
-   * acknowledged, as in TCP's slow start. Otherwise the leader would send a whole window in one burst to a follower
-   * that is far behind, and would keep its clients waiting during the burst.
+   * acknowledged, as in TCP's slow start. With a large window from the start, a follower that is far behind would get
+   * one long burst of appends, and the leader's clients would have to wait during that burst.
    */
   hasSpace({ maxInflightMessages, maxInflightBytes, firstInflightBytes }: WorkerOptions): boolean {
     const windowBytes = Math.min(maxInflightBytes, firstInflightBytes + this.#answeredBytes);
@@ -155,9 +155,9 @@ export class Followers {
   readonly #keys = new Map<StorageUuid, PeerKey>();
   #leaving: ScribeMember[] = [];
   /**
-   * New scribes that wait for their *admission*: the message that tells them that they are members (R26). The leader
-   * may send it only after a quorum has confirmed that it still leads (see `#awaitAdmission`). Each scribe maps to the
-   * number of its latest request for that confirmation.
+   * New scribes that wait for their *admission*: the message that tells them that they are members (R26). Before the
+   * leader sends an admission, it requests a quorum's confirmation that it still leads (see `#awaitAdmission`). The
+   * value in this map is the number of the latest such request for the scribe.
    */
   readonly #unadmitted = new Map<PeerKey, number>();
   /** Admission requests that `takeAdmissions` has not returned yet. */
@@ -193,8 +193,8 @@ export class Followers {
       this.#progress.set(key, new Progress(log.tail.index + 1, now));
       this.#awaitAdmission(key);
     }
-    // If a member has a new address, admit every non-voter again, because the admission carries the configuration. A
-    // non-voter cannot wait to find the new address in the log: it may have to copy the log from that very address.
+    // If a member has a new address, admit every non-voter again, because the admission carries the configuration. The
+    // new address is also in the log, but a non-voter may need that address to copy the log in the first place.
     if (hasMoved) for (const key of this.#members.keys()) this.#awaitAdmission(key);
     for (const key of this.#unadmitted.keys()) if (!this.#isNonVoter(key)) this.#unadmitted.delete(key);
     for (const [key, member] of this.#members) {
@@ -330,8 +330,8 @@ export class Followers {
   /**
    * Starts the admission of a non-voter. A new scribe stores nothing until a leader tells it that it is a member. The
    * leader must first have a quorum confirm that it still leads (R26). Otherwise an outdated leader could admit a
-   * scribe that has since become a voter and then had its disk erased. Having forgotten its vote, that scribe could
-   * vote twice.
+   * scribe that it still sees as a non-voter, but that has since become a voter and then had its disk erased. Having
+   * forgotten its vote, that scribe could vote twice.
    */
   #awaitAdmission(key: PeerKey): void {
     if (!this.#isNonVoter(key)) return;
@@ -449,9 +449,9 @@ export class Followers {
   }
 
   /**
-   * Returns the entry after which the leader can send this follower the log from memory. A learner can be sent all that
-   * is in memory. A scribe can be sent only the batches after the last stub, because it needs the content that a stub
-   * lacks.
+   * Returns the entry after which the leader can send this follower the log from memory. For a learner, that is the
+   * base of the log in memory. For a scribe, it is the last batch that the leader has only as a stub, if there is one,
+   * because a scribe needs the content that a stub lacks.
    */
   #baseFor(key: PeerKey): EntryId {
     const { log } = this.#state;

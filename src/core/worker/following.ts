@@ -18,7 +18,10 @@ export class Following {
   #term: Term = 0;
   /** Set while this worker reads entries from scribes on the leader's order. */
   #catchUp: CatchUp | null = null;
-  /** The leader that this worker has asked to send the log, as "term key". Null if the request must be sent (again). */
+  /**
+   * The term and the peer key of the leader that this worker has asked for the log, joined by a space. Null if the
+   * request must be sent, or sent again.
+   */
   #followed: string | null = null;
   /** True while this worker delays its reply to the leader, because the state machine is congested (backpressure). */
   #withheld = false;
@@ -143,7 +146,7 @@ export class Following {
     this.#reply(workerKey(leader.identity.incarnation), null);
   }
 
-  /** Stops following the leader. Forgets which entries match its log, because a new leader may replace them (R17). */
+  /** Stops following the leader. Resets `accepted`, because a new leader may replace the accepted entries (R17). */
   stop(): void {
     this.#catchUp = null;
     this.#followed = null;

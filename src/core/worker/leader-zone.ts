@@ -1,8 +1,8 @@
 /**
- * Decides when a leader hands leadership to a worker in the zone where the operator wants the leader to be. Each worker
- * has its own setting for that zone (`leaderZone`), and the settings may disagree. Workers could then pass leadership
- * back and forth. To prevent that, a leader never chooses a worker whose own setting names a different zone than
- * the one it runs in.
+ * Decides when a leader hands leadership to a worker in the zone that the operator prefers for the leader.
+ *
+ * Each worker has its own setting for the preferred zone (`leaderZone`). If the settings disagree, workers could pass
+ * leadership back and forth. To prevent that, a leader never chooses a worker that would itself prefer another zone.
  */
 import type { Incarnation } from '../types.ts';
 
@@ -52,8 +52,8 @@ export class LeaderZone {
     if (now - this.#transferredAt > FORGET_MILLIS) this.#waitMillis = FIT_MILLIS;
     const [chosen] = [...this.#fitSince].find(([, since]) => now - since >= this.#waitMillis) ?? [];
     if (chosen === undefined) return null;
-    // If this transfer fails, another worker should be chosen next. So give the others a head start: they count as fit
-    // for `FIT_MILLIS` already, while the chosen worker's wait restarts from zero.
+    // If this transfer fails, another worker should be chosen next. So give the others a head start: treat them as if
+    // they had been fit for `FIT_MILLIS`, and let the chosen worker start again from zero.
     for (const other of this.#fitSince.keys()) this.#fitSince.set(other, now - FIT_MILLIS);
     this.#fitSince.delete(chosen);
     this.#waitMillis = Math.min(2 * this.#waitMillis, MAX_FIT_MILLIS);

@@ -196,8 +196,8 @@ export class Leadership {
   }
 
   /**
-   * Handles the reply to an election probe. The leader sends one to a scribe after each reconnect, to find out whether
-   * the scribe's disk has lost entries that it had acknowledged (disk-watch.ts). If so, the scribe is fenced (R26).
+   * Handles the reply to an election probe. The leader probes a scribe after each reconnect (disk-watch.ts). If the
+   * reply shows that the scribe's disk has lost acknowledged entries, the leader fences the scribe (R26).
    */
   probed(from: PeerKey, reply: ProbeReply): void {
     if (reply.storage === 'not-member') this.#followers.tellUnsure(from);
@@ -337,8 +337,8 @@ export class Leadership {
   }
 
   /**
-   * Serves the waiting reads and admissions once a commit quorum has confirmed that this worker still leads. Each such
-   * check is a numbered round (read-index.ts).
+   * Serves the waiting reads and admissions once a commit quorum has confirmed that this worker still leads. The leader
+   * asks for these confirmations in numbered rounds (read-index.ts).
    */
   #confirmReads(): void {
     if (!this.#reads.isAsking) return;

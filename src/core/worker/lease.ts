@@ -1,8 +1,9 @@
 /**
- * A leader's lease (R22): while it lasts, no other leader can be elected, so reads need no quorum. A scribe that
- * answers a leader's heartbeat promises not to vote for another worker for `leaseMillis`. The lease needs the promises
- * of a commit quorum. Its duration counts from when the leader sent the heartbeat, not from when the answers arrived.
- * Each heartbeat is identified by the number of its round (read-index.ts).
+ * A leader's lease (R22): while it lasts, no other leader can be elected, so reads need no quorum.
+ *
+ * The leader numbers its heartbeats, and calls that number the round (read-index.ts). A scribe that answers a heartbeat
+ * promises not to vote for another worker for `leaseMillis`. The leader has a lease while a commit quorum is bound by
+ * such promises. The leader counts that time from when it sent the heartbeat, not from when the answer arrived.
  */
 import { assert } from '../assert.ts';
 import type { WorkerOptions } from '../effects.ts';

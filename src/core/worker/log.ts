@@ -12,9 +12,9 @@ import { type Batch, type EntryId, type Index, isStub, lastIndex } from '../type
 /** Dropped batches leave empty slots at the front of the array. The slots are removed once there are this many. */
 const COMPACT_AFTER = 1024;
 /**
- * Batches that all followers already have are called "shared". A leader still keeps up to this many bytes of them, in
- * case a learner reconnects and turns out to need them. The amount is small so that their buffers are soon reused or
- * freed: buffers that outlive V8's young generation cause full garbage collections.
+ * Batches that all followers already have are called "shared". A leader keeps them only while its log is at most this
+ * large, in case a learner reconnects and turns out to need them. The limit is small so that their buffers are soon
+ * reused or freed: buffers that outlive V8's young generation cause full garbage collections.
  */
 const SHARED_BYTES = 64 * 1024;
 
@@ -24,8 +24,8 @@ export class VolatileLog {
   #batches: (Batch | undefined)[] = [];
   #head = 0;
   /**
-   * Index of the last stub, which is a bulk batch without its content. If the index is not after `base`, the log has no
-   * stub.
+   * Index of the last stub, which is a bulk batch without its content. A value up to `base.index` means that the log
+   * has no stub.
    */
   #lastStub: Index = 0;
   /** Total size of all batches. */
@@ -92,9 +92,8 @@ export class VolatileLog {
 
   /**
    * Notes that the state machine has applied the entries up to `index`, and drops the oldest applied batches.
-   * @param shared - The index up to which all followers have the entries. Batches up to there are dropped as long as
-   *   the log is larger than SHARED_BYTES.
-   * @param windowBytes - Any applied batch is dropped as long as the log is larger than this.
+   * @param shared - The index up to which all followers have the entries (see SHARED_BYTES).
+   * @param windowBytes - The oldest applied batches, shared or not, are dropped while the log is larger than this.
    */
   applied(index: Index, shared: Index, windowBytes: number): void {
     for (let position = this.#positionAfter(this.#applied); position < this.#batches.length; position++) {
@@ -129,7 +128,7 @@ export class VolatileLog {
 
   /**
    * Returns the last entry that this log may have in common with another log that contains the entry `id` (R18). If the
-   * common entry is not the last of its batch, returns the end of the previous batch instead.
+   * result would not be the last entry of its batch, returns the last entry before that batch instead.
    */
   hintFor(id: EntryId): EntryId {
     const hint = this.terms.hintFor(id);

@@ -17,7 +17,7 @@ export class Reconfiguration {
   readonly #firstOfTerm: Index;
   /** The ids of the requests that will be answered when the change in progress is complete and committed. */
   #waiting: number[] = [];
-  /** Requests whose change needs only one entry, such as a new address. They are answered when it is committed. */
+  /** Requests whose change needs only one entry, such as a new address. They are answered when that entry commits. */
   #waitingForCommit: number[] = [];
   /**
    * The commit index at the last `tick`. A joining scribe gets its vote only when its log has reached this index, which
@@ -46,8 +46,8 @@ export class Reconfiguration {
     }
     if (isSingleEntry) this.#waitingForCommit.push(request);
     else {
-      // While a change is in progress, the only new change that reaches this point with `append` is the removal of a
-      // scribe that is still joining. That removal cancels the change, so refuse the requests that wait for it.
+      // If requests are waiting here, an earlier change is in progress. `planChange` then returns `append` only for the
+      // removal of a scribe that is still joining. That removal cancels the earlier change, so refuse those requests.
       if (plan.kind === 'append') this.#answer('refused', 'the change was cancelled');
       this.#waiting.push(request);
     }

@@ -34,7 +34,7 @@ export class Resumption {
   #probeAt: number;
   /** When each voter last answered a probe. */
   readonly #answeredAt = new Map<PeerKey, number>();
-  /** The last entry that each scribe acknowledged to this leader. A scribe that no longer has it has lost data. */
+  /** The last entry that each scribe acknowledged to this leader. A scribe that now lacks its entry has lost data. */
   readonly #acknowledged: ReadonlyMap<PeerKey, EntryId>;
   /** True if this worker must not lead again in its old term: a scribe lost data or has an entry of a later term. */
   #isPast = false;

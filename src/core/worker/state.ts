@@ -67,13 +67,13 @@ export class WorkerState {
   /** The most recent leader known to this worker, which may be this worker itself. That leader may since have died. */
   leader: KnownLeader | null = null;
   /**
-   * Up to this index, the log is known to equal the log of the leader that this worker follows. Catching up, which
-   * means reading missing entries from a scribe, never truncates the entries up to this index.
+   * Up to this index, this worker's log is known to equal its leader's log. When the worker catches up by reading
+   * entries from a scribe, it never truncates the entries up to this index.
    */
   accepted: Index = 0;
   /**
-   * Index of the last committed bulk batch, or 0. A leader tells the scribes of such a commit without delay, because a
-   * reader may be about to ask them for the batch's content.
+   * Index of the last committed bulk batch, or 0. A leader tells the scribes at once that a bulk batch is committed,
+   * because a client may be about to read the batch's content from them.
    */
   committedBulk: Index = 0;
   /** The time of the current step. */
@@ -90,7 +90,7 @@ export class WorkerState {
   #applied: Index;
   /** The newest configuration known from outside this log: from the start options or from other servers (R28). */
   #heardConfiguration: LoggedConfiguration;
-  /** The last known entry and the last configuration of the newest log that any scribe or leader has reported. */
+  /** The newest log that any scribe or leader has reported: its last known entry and its last configuration. */
   #newestLog: { readonly tail: EntryId; readonly configuration: LoggedConfiguration };
   /**
    * The log's newest committed configuration, followed by all later configurations in the log. The later ones are not
@@ -316,10 +316,9 @@ export class WorkerState {
   }
 
   /**
-   * Reports that this worker needs a snapshot. Called when no scribe can supply the next entries, and one scribe has
-   * answered that it dropped them. Does nothing if this worker's log contains `start`, or if its commit index has
-   * reached `start.index`.
-   * @param start - The last entry that the scribe has dropped.
+   * Reports that this worker needs a snapshot, because the next entries were dropped and no scribe can supply them.
+   * Does nothing if this worker has already reached `start`: its log contains that entry, or it has committed that far.
+   * @param start - The last entry that a scribe says it has dropped.
    */
   outdated(start: EntryId): void {
     if (start.index > this.#commit && !this.log.terms.holds(start)) this.#outdatedBy = start.index;
@@ -369,8 +368,8 @@ export class WorkerState {
   }
 
   /**
-   * True if this log shows that the leader of a later term did not have the entry `id`: the log has a different entry
-   * at that index, and its last entry is newer than `id`.
+   * True if this worker's log has a different entry at the index of `id`, and ends at an entry that is newer than `id`.
+   * That proves that the leader of a later term did not have the entry `id`.
    */
   #refutes(id: EntryId): boolean {
     const { tail, terms } = this.log;
@@ -380,10 +379,10 @@ export class WorkerState {
   /** Chooses the active configuration again, after the log or the reports of other servers have changed. */
   #updateConfiguration(): void {
     const logged = this.#loggedConfigurations.at(-1);
-    // First choose between the two configurations that other servers have reported. The configuration of `#newestLog`
-    // wins unless that log's last entry is older than the entry of `#heardConfiguration`. There are two cases. The log
-    // may contain that entry, and then has the same or a later configuration. Or it lacks the entry, and then comes
-    // from a later leader that did not have the entry.
+    // First choose between the two configurations that other servers have reported. `#heardConfiguration` wins only if
+    // its entry is newer than the last entry of `#newestLog`. Otherwise the configuration of `#newestLog` is right:
+    // - If that log contains the entry of `#heardConfiguration`, it has the same configuration or a later one.
+    // - If that log lacks the entry, it comes from a later leader that did not have the entry.
     const isPast = compareIds(this.#heardConfiguration.id, this.#newestLog.tail) <= 0;
     const heard = isPast ? this.#newestLog.configuration : this.#heardConfiguration;
     const isHeard = logged === undefined || (compareIds(heard.id, logged.id) > 0 && !this.#refutes(heard.id));

@@ -1,9 +1,10 @@
 /**
  * Hands leadership to another worker (Raft thesis §3.10). The leader stops taking proposals, waits until the other
  * worker has the whole log, and tells it to start an election. Scribes vote in that election even though the current
- * leader is still alive (R8). If the other worker is not elected within one election timeout, the leader takes
- * proposals again (P38). The other worker may still win later. That is safe, because the old leader then has a lower
- * term and can commit nothing more.
+ * leader is still alive (R8).
+ *
+ * If the other worker is not elected within one election timeout, the leader takes proposals again (P38). This is safe
+ * even if the other worker wins later, because the old leader then has a lower term and can commit nothing more.
  */
 
 import { assert } from '../assert.ts';
@@ -68,8 +69,8 @@ export class Transfer {
       deadline: now + options.electionTimeoutMinMillis,
       isRequestSent: false,
     };
-    // The learner may be reading the log from the scribes, which give it only committed entries. The next leader needs
-    // the whole log, so send it the log directly from now on.
+    // The chosen learner may be reading the log from the scribes, which give it only committed entries. It needs the
+    // whole log to take over, so from now on the leader sends it the entries directly.
     this.#followers.feed(key);
     this.advance();
   }

@@ -1,8 +1,9 @@
 /**
  * Sends the application's calls to the node's thread, and resolves their promises when the answers arrive. This code
- * runs in the application's thread; the other end is ../callee.ts. Everything else about a call happens in the node's
- * thread: it gets its sequence number in the client session there, is retried after a failover, and has its deadline
- * enforced. A busy application thread therefore cannot delay any of these tasks (decision 0114).
+ * runs in the application's thread; the other end is ../callee.ts.
+ *
+ * The node's thread does everything else: it numbers each call in the client session, retries it after a failover, and
+ * enforces its deadline. A busy application therefore cannot delay any of these tasks (decision 0114).
  */
 import type { MessagePort, TransferListItem } from 'node:worker_threads';
 import { BufferPool } from '../../base/buffer-pool.ts';
@@ -19,7 +20,7 @@ import { EVEN_IF_FULL, type Frame, FrameWriter, type Item, MAY_ABORT, READS, rea
 import type { Answer, ToThread } from './messages.ts';
 import { SharedReads } from './shared-reads.ts';
 
-/** The commands of one tick are combined into one call, up to this size in bytes. So are the queries of one tick. */
+/** The commands of one tick are combined into calls of up to this many bytes. Queries are combined in the same way. */
 const MAX_CALL_BYTES = 128 * 1024;
 /**
  * A `Queue` stops sending once its unanswered calls take this many bytes in the node's thread. Further calls wait in
@@ -31,8 +32,8 @@ const MAX_SPARE_BYTES = 8 * 1024 * 1024;
 /** The estimated memory that a call takes in the node's thread, in addition to its payload. */
 const CALL_BYTES = 512;
 /**
- * If the node's thread hangs, it cannot enforce deadlines. So the application's thread also rejects a call, this long
- * after the call's deadline.
+ * How long after a call's deadline the application's thread rejects the call itself. This is a fallback for the case
+ * that the node's thread hangs, and so cannot enforce the deadline.
  */
 const GRACE_MILLIS = 1000;
 const MAX_ID = 2 ** 30 - 1;
@@ -48,9 +49,9 @@ export interface OutgoingRequest {
 }
 
 /**
- * Flow control for one kind of call. Writes, queries and other requests have separate queues, because some calls stay
- * unanswered for a long time and can fill their queue. With a single queue, queries that wait for a write could block
- * that very write, and writes that wait for a quorum could block health probes.
+ * Flow control for one kind of call. Writes, queries and other requests have separate queues, so that slow calls of one
+ * kind cannot block the other kinds. A single queue could fill up with queries that wait for a write, and so block that
+ * very write. Or it could fill up with writes that wait for a quorum, and so block health probes.
  */
 class Queue {
   readonly unsent = new Set<Outgoing>();
@@ -59,7 +60,7 @@ class Queue {
   isFull = false;
 }
 
-/** A call with all that is needed to send it. It carries a `request`, or queries (`reads`), or else commands. */
+/** A call with all that is needed to send it. If both `request` and `reads` (queries) are null, it carries commands. */
 interface Outgoing extends Item {
   readonly queue: Queue;
   value: number;

@@ -1,6 +1,6 @@
 /**
- * The messages between the application's thread and the node's thread. Commands and queries travel in binary frames
- * instead (frames.ts). One port carries both messages and frames, so they arrive in the order in which they were sent.
+ * The messages between the application's thread and the node's thread. Commands and queries are not among them: they
+ * travel in binary frames (frames.ts). One port carries both messages and frames, so all arrive in the order sent.
  */
 import type { Logger } from '../../base/log.ts';
 import type { EncodedError } from './errors.ts';

@@ -27,7 +27,7 @@ export function redirectOutput(port: MessagePort, unread: Int32Array): Logger {
     port.postMessage(output);
   };
   const send = (output: Output): void => {
-    // Only warnings and errors may use the whole limit. All other output may use half, which leaves room for them.
+    // Ordinary output may fill only half of the limit. The other half is reserved for warnings and errors.
     const isWarning = output.kind === 'log' && (output.level === 'warn' || output.level === 'error');
     if (Atomics.load(unread, 0) > (isWarning ? MAX_UNREAD_BYTES : MAX_UNREAD_BYTES / 2)) {
       dropped++;
@@ -61,8 +61,8 @@ export function writeOutput(output: Output, unread: Int32Array, log: Logger): vo
 const ignore = (): void => {};
 
 /**
- * Writes to a stream and ignores errors, so that a closed pipe does not end the process. An `error` event without a
- * listener would throw. The event comes right after the write callback, so the callback can still add a listener.
+ * Writes to a stream and ignores errors, so that a closed pipe does not end the process. A failed write first calls
+ * its callback, and then emits an `error` event, which would throw without a listener. So the callback adds a listener.
  */
 function print(stream: NodeJS.WriteStream, text: string | Uint8Array): void {
   stream.write(text, (error) => error && stream.off('error', ignore).once('error', ignore));

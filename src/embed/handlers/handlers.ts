@@ -94,8 +94,8 @@ export class Handlers {
       const isProbe = PROBES.includes(path);
       if (!isProbe && !(await isAllowed())) return send(incoming, FORBIDDEN);
       const page = await this.#page(incoming.head.method, path);
-      // A failed health probe gives a reason that names the node's peers. Show that reason only if `allow` accepts the
-      // request. A probe usually has no credentials, which may make `allow` throw. That counts as a refusal.
+      // A health probe is answered for everyone, but the text of a failure names the node's peers. So show that text
+      // only if `allow` accepts the request. `allow` may throw on a request without credentials, which counts as "no".
       const isHidden = isProbe && page.code >= 500 && !(await isAllowed().catch(() => false));
       send(incoming, isHidden ? plain(page.code, 'not ready') : page);
     });
@@ -133,7 +133,7 @@ export class Handlers {
 
   readonly #raiseAlarm: Alarms['raise'] = (kind, message, options = {}) => {
     const cause = options.cause === undefined ? undefined : shown(options.cause);
-    // The request fails once the node has stopped, and the alarm no longer matters then.
+    // Ignore a failure: this call fails once the node has stopped, and the alarm no longer matters then.
     this.#thread.request('raiseAlarm', [kind, message, { ...options, cause }]).catch(() => {});
   };
 

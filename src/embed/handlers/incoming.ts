@@ -46,7 +46,7 @@ export function fromNode(converted: Request, resolve: Resolve, connection: NodeC
     // The path comes from the raw request, because that is the path that the application's middleware has checked. The
     // URL of `converted` may have another path, because `..` is already resolved in it.
     head: headOf(raw),
-    // Use `headers` and not `rawHeaders`, because a middleware may have removed a header that clients must not set.
+    // A middleware may have removed a header that clients must not set. `rawHeaders` would still have that header.
     request: {
       raw,
       headers: Object.fromEntries(Object.entries(raw.headers).map(([name, value]) => [name, value?.toString()])),
@@ -97,9 +97,9 @@ class FetchResponder implements Responder {
   }
 
   /**
-   * Aborts the response after one microtask. When a client disconnects, the HTTP server aborts the request's signal,
-   * and cancels the response's body in the same turn. The delay lets the server cancel the body before `destroy` makes
-   * it fail. In the other order, the server would log an error.
+   * Calls `destroy` after one microtask. When a client disconnects, the HTTP server first aborts the request's signal,
+   * and then cancels the response's body. If `destroy` made the body fail between these two steps, the server would log
+   * an error.
    */
   readonly #onAbort = (): void => queueMicrotask(() => this.destroy());
 

@@ -67,9 +67,9 @@ export class NodeConnection {
   }
 
   /**
-   * Calls `events.closed` when the response has been sent or the connection is lost. If the request was already
-   * answered or the connection is already lost, calls it at once and returns false. A connection with too many
-   * pipelined requests is closed here, and so counts as lost.
+   * Calls `events.closed` when the response has been sent or the connection is lost. Closes a connection that has too
+   * many pipelined requests.
+   * @returns False if the request is already answered or the connection is closed. `events.closed` was then called.
    */
   watch(events: RequestEvents): boolean {
     const requests = requestsOn(this.#socket);

@@ -37,9 +37,8 @@ export class Registration {
   }
 
   /**
-   * Fetches the metrics of all nodes, and registers a collector for each name that is new. A scrape also calls this
-   * method, but only after the registry has listed its collectors. So a name that is first found during one scrape
-   * appears only in the next scrape.
+   * Fetches the metrics of all nodes, and registers a collector for each name that is new. During a scrape, this method
+   * runs after the registry has already listed its collectors. So a new name appears only in the next scrape.
    */
   async #collect(): Promise<readonly Metric[]> {
     const metrics = merged(...(await Promise.all(Array.from(this.#sources, (source) => source()))));

@@ -29,8 +29,9 @@ type PageInput = {
   readonly streams: StreamsReport | null;
 };
 
-// `answers` supplies the data of the admin pages, and is created on first use. It reads the latest `StreamsReport` from
-// `ports.http`, which `answersOf` updates. Both can be module variables, because a thread runs only one node.
+// `answers` supplies the data of the admin pages, and is created on first use. It includes the status and metrics of
+// everything in `ports`. The only entry there is `http`, through which `answersOf` passes on the latest
+// `StreamsReport`. `ports` and `answers` can be module variables, because a thread runs only one node.
 const ports = {};
 let answers: Promise<Answers> | null = null;
 

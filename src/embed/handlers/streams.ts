@@ -2,8 +2,8 @@
  * Serves named logs as Durable Streams from the application's own HTTP server, for `node.streams()`.
  *
  * The request handler and the limits are the same as on a worker's own HTTP port (apps/streams). Only authorization
- * differs. On that port, a request carries a token. Here the application decides, perhaps based on a cookie. Browsers
- * send cookies even with requests that other sites trigger, so this file guards against cross-site request forgery.
+ * differs: the port checks a token, whereas here the application decides, perhaps based on a cookie. Browsers send
+ * cookies even with requests that other sites trigger, so this file guards against cross-site request forgery.
  */
 import { NOBODY } from '../../apps/streams/http/access.ts';
 import { type Admitted, checkForm, Refusal } from '../../apps/streams/http/admission.ts';
@@ -104,8 +104,8 @@ export class MountedStreams {
       if (exchange.isAborted) return;
     }
     if (refusal === null) return await this.#handler.handle(exchange);
-    // A browser should reconnect when this node has stopped. Its EventSource gives up after an error status, but
-    // reconnects after a stream with status 200 that ends. So send the refusal as a comment line in such a stream.
+    // A browser should reconnect when this node has stopped. But EventSource gives up after an error status, and
+    // reconnects only after status 200. So answer with status 200, and send the refusal as an SSE comment line.
     if (refusal === STOPPED && exchange.method === 'GET' && exchange.header('accept') === 'text/event-stream')
       exchange.respond(200, { ...refusal.headers, 'content-type': 'text/event-stream' }, `: 503 ${refusal.text}\n`);
     else exchange.respond(refusal.status, refusal.headers, refusal.text);
@@ -129,9 +129,9 @@ export class MountedStreams {
 }
 
 /**
- * Shortens the path in the header `stream-forked-from`, which names the source stream of a fork. The client sends the
- * whole path, such as `/app/v1/stream/a`, including the prefix `/app` under which the handler is mounted. A server or a
- * proxy can hide that prefix from the handler, so this function drops whatever comes before `/v1/stream/`.
+ * Removes whatever comes before `/v1/stream/` in the header `stream-forked-from`, which names the source of a fork.
+ * If the handler is mounted under `/app`, the client sends a path such as `/app/v1/stream/a`. The handler cannot simply
+ * remove its own prefix, because a server or a proxy may hide that prefix from it.
  */
 function withOwnSource(headers: RequestHead['headers']): RequestHead['headers'] {
   const source = headers.get(FORKED_FROM);
@@ -174,9 +174,11 @@ function mayBeForged({ method, headers }: RequestHead): boolean {
 }
 
 /**
- * Adapts response headers to the application's server. Removes the CORS headers, because the application sets its own,
- * and forbids shared caches. `no-transform` disables compression middleware. Such middleware would delay events, and
- * would turn ETags into weak ETags, which `If-Match` does not accept.
+ * Adapts response headers to the application's server:
+ * - Removes the CORS headers, because the application sets its own.
+ * - Adds `private`, which forbids shared caches.
+ * - Adds `no-transform`, which disables compression middleware. Such middleware would delay events, and would turn
+ *   ETags into weak ETags, which `If-Match` does not accept.
  */
 function ownHeaders(headers: ResponseHeaders): ResponseHeaders {
   return {

@@ -11,20 +11,20 @@ import type { Link } from './transport/transport.ts';
 
 /** The fraction of the incoming links that clients may use. The rest is reserved for servers and operators. */
 const CLIENTS_SHARE = 7 / 8;
-/** The fraction of the incoming links that operators may use in addition, when there is no room for more clients. */
+/** The fraction of the incoming links that is reserved for operators. They use it when clients have no room left. */
 const OPERATORS_SHARE = 1 / 16;
 /**
- * The fraction of the clients' links that the holders of one certificate may use together. It is large, because many
- * processes may share a certificate.
+ * The fraction of the clients' links that may be opened with the same certificate. It is large, because many processes
+ * may share a certificate.
  */
 const HOLDER_SHARE = 3 / 4;
 /** Maximum number of unsent bytes on the links of all clients together. */
 const MAX_OUTBOXES_BYTES = 512 * 1024 * 1024;
 
 /**
- * Servers and operators' tools also connect as clients, for example to fetch a status or to forward commands. They need
- * a way to claim the links that are reserved for them. Every caller sends a random key in its handshake, so servers and
- * operators begin that key with one of these prefixes.
+ * Prefixes with which a caller claims the reserved links. Servers and operators' tools need them because they also
+ * connect as clients, for example to fetch a status or to forward commands. Every caller sends a random key in its
+ * handshake, and a server or an operator's tool begins that key with its prefix.
  */
 const SERVER_PREFIX = 'f'.repeat(12);
 const OPERATOR_PREFIX = 'e'.repeat(12);

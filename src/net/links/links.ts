@@ -54,8 +54,8 @@ import type { Link, LinkHandlers, Listener, Transport } from './transport/transp
 const MAX_OUTBOX_BYTES = 8 * MAX_FRAME_BYTES;
 const MAX_ACCEPTED_LINKS = 1024;
 /**
- * A connection counts as a link only after its handshake. To leave room for handshakes, the port allows extra
- * connections: one for every eight links that it allows.
+ * A connection counts as a link only after its handshake. For every eight links that the port allows, it allows one
+ * extra connection that is still in its handshake.
  */
 const UNAUTHENTICATED_SHARE = 1 / 8;
 /** Our own WebSocket close code, for a link that is closed because another link reaches the same peer. */
@@ -151,9 +151,10 @@ export function describeTransport(links: LinksStatus | null): string {
 }
 
 /**
- * Returns a worker in `others` that has the same id as `worker`, or null if there is none (P14). A worker that also has
- * the same address is no duplicate: it must be an earlier incarnation that has exited. A duplicate id is an operator's
- * mistake, but elections stay safe, because scribes vote for an incarnation and not for an id (R1).
+ * Returns a different worker in `others` that runs under the id of `worker`, or null if there is none (P14). A worker
+ * with the same id and the same address does not count: it must be an earlier incarnation that has exited.
+ *
+ * A duplicate id is an operator's mistake. Elections stay safe: scribes vote for an incarnation, not for an id (R1).
  */
 export function findDuplicate(worker: WorkerIdentity, others: Iterable<Peer>): WorkerIdentity | null {
   for (const other of others) {
@@ -236,8 +237,8 @@ export class Links {
       refused: (remote, error) => this.#refused(remote, error),
     });
     this.#listener = listener;
-    // Advertise the listening address only if the identity has no address, or one with port 0. Any other address was
-    // configured by the operator, and may be that of a proxy.
+    // Advertise the listening address if the identity has no address yet, or has one with port 0. Otherwise the
+    // operator has configured the address, perhaps as that of a proxy, so leave it unchanged.
     if (this.#identity.address?.endsWith(':0') !== false)
       this.#identity = { ...this.#identity, address: addressOf(at.host, listener.port) };
     return listener;
@@ -312,9 +313,9 @@ export class Links {
   }
 
   /**
-   * Keeps a leader from being woken by append replies that cannot yet advance its commit index. The addon holds back
-   * ordinary acknowledgements on native links until `quorum` scribes have stored entries beyond `commit`, but for at
-   * most 2 ms. Pass a `quorum` of 0 to hold back nothing.
+   * Keeps a leader from being woken by append replies that cannot yet advance its commit index, `commit`. The addon
+   * holds back ordinary acknowledgements on native links until `quorum` scribes have stored entries beyond that index,
+   * or until 2 ms have passed. Pass a `quorum` of 0 to hold back nothing.
    */
   awaitQuorum(quorum: number, commit: Index): void {
     // Replies on links that are not native bypass the addon, so it must not wait for those scribes.
@@ -357,8 +358,8 @@ export class Links {
   }
 
   /**
-   * Of the dialled addresses, considers those that this server cannot reach. If more than half of them fail because of
-   * a rejected certificate, returns a BAD_CERTIFICATE error. Otherwise returns null.
+   * Returns a BAD_CERTIFICATE error if a rejected certificate is the cause at more than half of the dialled addresses
+   * that this server cannot reach. Otherwise returns null.
    */
   get refusal(): ScriptoriumError | null {
     const failing = [...this.#wanted.values()].filter(({ state }) => state !== 'up' && state !== 'covered');
@@ -524,11 +525,11 @@ export class Links {
   }
 
   /**
-   * Raises an alarm if this server seems to have formed a second cluster by mistake. That can happen when a member
-   * loses both its disk and its list of peers. It then bootstraps a cluster with a single scribe, while the servers of
-   * its old cluster still dial it.
-   * @param callers The id of the other cluster, if a refused caller has shown the certificate of a server of another
-   * cluster. Otherwise null.
+   * Raises an alarm if this server seems to have formed a second cluster by mistake. A member that loses both its disk
+   * and its list of peers bootstraps a new cluster with a single scribe, while the servers of its old cluster still
+   * dial it.
+   * @param callers The cluster id in a refused caller's certificate. Null unless that certificate belongs to a server
+   * of another cluster.
    */
   #reportIfMissed(callers: string | null): void {
     if (callers === null || this.#options.configuration?.()?.scribes.length !== 1) return;
@@ -595,9 +596,9 @@ export class Links {
   }
 
   /**
-   * Returns whether two live scribes run on copies of one directory: the scribe behind the existing link `older`, and
-   * the scribe behind the new link `newcomer`. If so, also raises an alarm. The new link must then be refused, because
-   * the two scribes have the same storage uuid, and so one member could vote twice (R26).
+   * Returns true, and raises an alarm, if the existing link `older` and the new link `newcomer` lead to two live
+   * scribes that run on copies of one directory. The caller must then refuse the new link. Both scribes have the same
+   * storage uuid and count as one member, so that member could vote twice (R26).
    */
   #isCopy(newcomer: PeerLink, older: PeerLink): boolean {
     if (newcomer.peer.role !== 'scribe' || newcomer.listensAt === older.listensAt || !older.isAlive) return false;

@@ -2,6 +2,8 @@
  * A link to another server after the handshake. It decodes incoming messages, and closes the link if a message is
  * malformed or not allowed for the sender's role (N08). It also pings the peer when the link is idle, and closes the
  * link if the peer does not answer.
+ *
+ * The server that opened the link is the dialler, and the other is the acceptor. Each has a `PeerLink` for its end.
  */
 
 import type { Clock } from '../../base/clock.ts';
@@ -18,15 +20,14 @@ import { CLOSE_POLICY, CLOSE_PROTOCOL_ERROR } from './transport/close-codes.ts';
 import { keptFrame, type Link, type LinkHandlers } from './transport/transport.ts';
 
 /**
- * The interval between calls of `PeerLink.sweep`, which checks whether the peer is alive. Timeouts are counted in these
- * calls and not measured with a clock, so that a pause of this process is not mistaken for silence of the peer.
+ * The interval between sweeps. A sweep (`PeerLink.sweep`) checks whether the peer is alive. Timeouts count sweeps and
+ * do not read a clock, so that a pause of this process is not mistaken for silence of the peer.
  */
 export const SWEEP_MILLIS = 500;
 const PING_AFTER_SWEEPS = 2;
 /**
- * Each side pings only when it has received no message for a while. If messages flow only towards the dialler, the
- * dialler never pings, and the acceptor would hear nothing and close the link. So the acceptor pings too. It waits
- * longer than the dialler, so that on an idle link only the dialler pings.
+ * The acceptor must ping too, because a dialler that keeps receiving messages sends no pings, and could seem dead. The
+ * acceptor waits longer than the dialler, so that on an idle link only the dialler pings.
  */
 const ACCEPTOR_PINGS_AFTER_SWEEPS = 4;
 const FRESH_SWEEPS = 2;
@@ -35,7 +36,7 @@ const TCP_STATISTICS_SWEEPS = 120;
 const DIALLER_GIVES_UP_SWEEPS = 8;
 const ACCEPTOR_GIVES_UP_SWEEPS = 16;
 /**
- * A large message holds up the leader's heartbeats. While one is arriving, `PeerLink.partial` therefore simulates a
+ * While a large message is arriving, the leader's heartbeats are queued behind it. `PeerLink.partial` then simulates a
  * heartbeat at this interval.
  */
 const REPEAT_MILLIS = 60;
@@ -84,7 +85,7 @@ export class PeerLink implements LinkHandlers {
    * a receive buffer that has been reused.
    */
   #lastAppend: Append | null = null;
-  /** When `partial` began to count towards its next simulated heartbeat; 0 unless a large message is arriving. */
+  /** The time at which the current wait of `REPEAT_MILLIS` began; 0 unless a large message is arriving. */
   #partsSince = 0;
   #sweeps = 0;
   #ended = false;
@@ -156,8 +157,8 @@ export class PeerLink implements LinkHandlers {
   }
 
   /**
-   * True for about the link's first second. If a link in the opposite direction appears in that time, the two servers
-   * have probably dialled each other at once, and links.ts must choose the same link on both sides.
+   * True for about the link's first second. If two servers get a link in each direction within that time, they have
+   * probably dialled each other at once. links.ts must then keep the same link on both servers.
    */
   get isFresh(): boolean {
     return this.#sweeps < FRESH_SWEEPS;
@@ -177,9 +178,9 @@ export class PeerLink implements LinkHandlers {
     this.#silentSweeps = received === this.#received ? this.#silentSweeps + 1 : 0;
     this.#received = received;
     const dialled = this.wanted !== null;
-    // A scribe's fast path handles appends inside the addon, so they never reach `message`, which resets
-    // `#quietSweeps`. The scribe would then ping a leader that is busy sending, and the pong would interrupt the fast
-    // path. So on a link that may use the fast path, any incoming bytes reset `#quietSweeps`.
+    // On a link that may use the fast path, any incoming bytes reset `#quietSweeps`. The fast path handles appends
+    // inside the addon, so `this.message` never sees them. A scribe would otherwise ping a leader that is busy sending,
+    // and the pong would interrupt the fast path.
     const mayUseFastPath = !dialled && this.link.native != null;
     this.#quietSweeps = mayUseFastPath && this.#silentSweeps === 0 ? 0 : this.#quietSweeps + 1;
     if (this.#quietSweeps >= (dialled ? PING_AFTER_SWEEPS : ACCEPTOR_PINGS_AFTER_SWEEPS)) this.link.send(PING);

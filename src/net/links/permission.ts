@@ -1,7 +1,9 @@
 /**
- * Authorization: which role may send which request or message on a link. Anything that the tables below do not allow is
- * refused, and the compiler demands a row for every request and message. Without certificates, a caller is trusted to
- * have the role that it claims. That is why a server without certificates listens only on loopback by default.
+ * Authorization: which role may send what on a link. One table below covers the requests of clients, and another the
+ * messages of the consensus protocol. Anything that the tables do not allow is refused.
+ *
+ * A caller's role is proved by its certificate. On a server that uses no certificates, every caller is trusted to have
+ * the role that it claims. That is why such a server listens only on loopback by default.
  */
 
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -143,7 +145,8 @@ export function checkServer(
   const holder = `the certificate of ${certified.role} ${certified.id}`;
   if (role === 'client' || certified.role !== role || certified.id !== id)
     throw forbidden(`${holder} is not for ${role} ${id}`);
-  // Votes are counted by storage uuid. A scribe that claimed another scribe's uuid could vote in that scribe's place.
+  // A scribe's `key` is its storage uuid. Votes are counted by uuid, so a scribe that claimed another scribe's uuid
+  // could vote in that scribe's place.
   const owner = members.find(({ storageUuid }) => storageUuid === key);
   if (owner !== undefined && owner.scribeId !== id)
     throw forbidden(`${holder} is not for the disk of ${owner.scribeId}`);

@@ -1,7 +1,7 @@
 /**
  * Reports how many packets a TCP connection has lost recently, for a server's status. The kernel's counters cover the
- * whole life of the connection, so a month of good history would hide today's losses. This file therefore reports only
- * how much the counters have grown in the current and the previous interval. An interval lasts a minute (peer-link.ts).
+ * whole life of the connection, so a month of good history would hide today's losses. Time is therefore divided into
+ * intervals of a minute, and only the counters' growth since the start of the previous interval is reported.
  */
 import type { TcpCounts } from '../socket-handle.ts';
 
@@ -38,10 +38,7 @@ export class TcpStatistics {
     this.#read = read;
   }
 
-  /**
-   * Begins a new interval. The owner calls this periodically. `status` counts the packets of the current and the
-   * previous interval, and so forgets older losses.
-   */
+  /** Begins a new interval. The link that owns this object calls this once a minute (peer-link.ts). */
   nextInterval(): void {
     const counts = this.#read();
     this.#before = this.#latest;

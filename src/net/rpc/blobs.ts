@@ -180,14 +180,14 @@ export async function readPiece(
 }
 
 /**
- * How much `readBlob` reads ahead. With a larger value, replies would queue up on a slow link. `askAny` would take the
- * delay for a slow scribe, and repeat the requests to a second scribe.
+ * How much `readBlob` reads ahead. With a larger value, replies would queue up on a slow link. `askAny` would then
+ * conclude that the scribe is slow, and send the same requests to a second scribe.
  */
 const AHEAD_BYTES = 2 * 1024 * 1024;
 /**
- * `readBlob` sends new requests only when its read-ahead has fallen below AHEAD_BYTES. While all scribes answer
- * quickly, it then refills to BURST times AHEAD_BYTES. So the requests go out in bursts, and a process handles several
- * pieces each time it wakes up.
+ * `readBlob` sends new requests only when its read-ahead has fallen below AHEAD_BYTES. If all scribes answer quickly,
+ * it then refills the read-ahead to BURST times AHEAD_BYTES. Sending requests in such bursts lets a process handle
+ * several pieces each time it wakes up.
  */
 const BURST = 3;
 

@@ -37,8 +37,8 @@ import type { Access } from '../security.ts';
 /** Maximum bytes of requests that wait to be sent to one worker. Further requests are refused with OVERLOADED. */
 const MAX_QUEUED_BYTES = 64 * 1024 * 1024;
 /**
- * The transport would close the link at this many queued bytes. The limit is chosen so that this never happens:
- * `request` refuses a request that would take the queue beyond MAX_QUEUED_BYTES.
+ * The transport closes a link that has this many bytes queued. That never happens here, because `request` keeps the
+ * queue within the lower limit MAX_QUEUED_BYTES.
  */
 const MAX_OUTBOX_BYTES = MAX_QUEUED_BYTES + MAX_FRAME_BYTES;
 
@@ -47,8 +47,8 @@ export const DIAL_MILLIS = 10_000;
 
 /**
  * The time between sweeps. A sweep checks whether the server has sent any data since the previous sweep. The server
- * counts as lost after several sweeps in a row without data. Sweeps are counted instead of elapsed time, so that a
- * pause of this process is not mistaken for the server's silence.
+ * counts as lost after several sweeps in a row without data. The connection counts sweeps and does not measure elapsed
+ * time, so that it does not mistake a pause of this process for the server's silence.
  */
 const SWEEP_MILLIS = 100;
 /** Round trips to wait in addition to `responseTimeoutMillis` before a silent worker counts as lost. */
@@ -157,8 +157,8 @@ export class Connection {
             },
             closed: (code, reason) => {
               const isFull = code === CLOSE_TRY_LATER && reason !== '';
-              // A server periodically closes the links of scribes that are not members, with the reason FORBIDDEN. If
-              // the caller is such a scribe, that can happen during the handshake, and is reported as a refusal.
+              // A server periodically closes all links from scribes that are not members, with the reason FORBIDDEN.
+              // If this process is such a scribe, the link may close during the handshake. Report that as a refusal.
               const otherwise = code === CLOSE_POLICY && reason.startsWith('FORBIDDEN') ? 'FORBIDDEN' : 'UNREACHABLE';
               reject(
                 failure(
@@ -262,7 +262,7 @@ export class Connection {
     this.#fail('the client was closed');
   }
 
-  /** Ends the link at once. Unlike `close`, this does not let replies that are on their way finish their transfer. */
+  /** Ends the link at once. Unlike `close`, this also cuts off replies that are still being transferred. */
   abort(): void {
     this.#link.abort();
     this.#fail(`the link to ${this.address} was aborted`);

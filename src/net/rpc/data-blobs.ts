@@ -35,12 +35,12 @@ export interface DataBlobStore {
   write(id: number, bytes: readonly Uint8Array[]): Promise<void>;
   /**
    * Like `write`, but does not send the bytes. It appends a plan to the log instead, which tells each scribe how to
-   * copy the bytes from its own log and data blobs. Only the leader can do this. `plans` are outputs of `DataBlobPlan`.
-   * They are concatenated into one plan, which must not exceed MAX_PLAN_BYTES.
+   * copy the bytes from the log and the data blobs that the scribe already has. Only the leader can do this. `plans`
+   * are outputs of `DataBlobPlan`. They are concatenated into one plan, which must not exceed MAX_PLAN_BYTES.
    *
    * Besides the errors of `write`, rejects with RANGE_GONE, BEYOND_TAIL or CORRUPT if too many scribes lack the bytes
-   * that the plan tells them to copy, for example because they have dropped that part of the log. So keep the bytes in
-   * memory until this resolves. If it rejects, `write` them under another id.
+   * to copy, for example because they have dropped that part of the log. So keep the bytes in memory until this call
+   * resolves. If the call rejects, `write` the bytes under another id.
    */
   assemble(id: number, plans: readonly Uint8Array[]): Promise<void>;
   /**
@@ -90,9 +90,8 @@ const OTHERS_MILLIS = 2000;
  * Waits until `quorum` scribes have built a data blob from its plan. Resolves with the scribes that have succeeded and
  * those that have failed, as `askQuorum` does.
  *
- * It gives up early if the caller could fall back to a plain `write`. A scribe could accept such a `write` if it has
- * succeeded, or has failed with a code in NO_SOURCE. Once those scribes form a quorum, the others get at most
- * `OTHERS_MILLIS` to answer.
+ * It does not wait long for slow scribes if the caller could fall back to a plain `write`. That is so once a quorum of
+ * scribes has either succeeded or failed with a code in NO_SOURCE. The other scribes then get at most `OTHERS_MILLIS`.
  */
 function assembleOn(scribes: readonly Peer[], quorum: number, call: BlobCall): Promise<Gathered<Peer>> {
   const answers: Peer[] = [];
@@ -122,8 +121,8 @@ function assembleOn(scribes: readonly Peer[], quorum: number, call: BlobCall): P
 }
 
 /**
- * Small reads that start in the same tick share one request. `each` is the largest size of such a read, and `all` is
- * the largest size of the shared request, both in blocks.
+ * Small reads that start in the same tick share one request. The limits are in blocks: a read counts as small if it
+ * touches at most `each` blocks, and the shared request has at most `all` blocks.
  */
 const GATHERED_BLOCKS = { each: 32, all: 256 };
 
@@ -316,9 +315,9 @@ export const listDataBlobsOfAll = async (holders: readonly BlobHolder[]): Promis
   (await Promise.all(holders.map((holder) => listDataBlobs([holder], 1)))).flatMap(({ answers }) => answers);
 
 /**
- * Returns the ids of the live data blobs (those that the newest catalog lists as needed) of which no answering scribe
- * has an intact copy. Rejects with CHANGE_REFUSED if `quorum` or more scribes fail to answer. A catalog is stored on
- * `quorum` scribes, so the newest one might then be only on the scribes that did not answer.
+ * Returns the ids of the data blobs that the newest catalog lists as needed, but of which no answering scribe has an
+ * intact copy. Rejects with CHANGE_REFUSED if `quorum` or more scribes fail to answer, because they might be the only
+ * ones that have the newest catalog.
  */
 export const dataBlobsOnNoScribe = (
   access: Access,
@@ -385,12 +384,13 @@ export function findDataBlobs(
 }
 
 /**
- * Waits until the scribe `leaving` can be removed without endangering data blobs. Each needed data blob that it has
- * must also be on a quorum of the scribes that stay. If fewer than a quorum of them answer, the data blob must be on
- * all that do answer. Cold data blobs (ids up to `coldThrough`) are exempt, because the archive has them.
+ * Waits until the scribe `leaving` can be removed without endangering data blobs. Each needed data blob on that scribe
+ * must also be on a quorum of the scribes that stay, or, if fewer answer, on all that do answer. Cold data blobs (ids
+ * up to `coldThrough`) are exempt, because the archive has them. Rejects with CHANGE_REFUSED if copies are still
+ * missing after a few seconds.
  *
- * Rejects with CHANGE_REFUSED if copies are still missing after a few seconds. The leaving scribe may have the only
- * copy of a data blob, so this function waits for that scribe's list for as long as the link to the scribe works.
+ * The leaving scribe may have the only copy of a data blob. So this function waits for that scribe's answer for as long
+ * as the link works.
  */
 export function awaitReplicated(
   access: Access,

@@ -28,20 +28,20 @@ const WAIT_MILLIS = { min: 5, max: 100 };
 /** The reader abandons a scribe that takes this long to deliver entries that another scribe has. */
 const STALL_MILLIS = 1000;
 const RETRY_MILLIS = 100;
-/** Reading fails after this long without progress, unless it follows the log forever (see `ReadingEnd.until`). */
+/** Reading fails after this long without progress, unless the reader follows the log forever (`ReadingEnd.until`). */
 const GIVE_UP_MILLIS = 15_000;
 /**
  * If all scribes that answer have dropped the next entry, a silent scribe may still have it. The reader waits this long
  * for the silent scribes.
  */
 const GONE_MILLIS = 2000;
-/** The bytes that one request asks for. Large requests are faster on a busy scribe, where each waits for its turn. */
+/** The bytes that one request asks for. On a busy scribe every request has to queue, so few large ones are faster. */
 const READ_BYTES = 4 * 1024 * 1024;
 /** The bytes that a throttled request asks for (see `isThrottled`) if the round trip is short. */
 const THROTTLED_READ_BYTES = 128 * 1024;
 /**
- * A throttled request grows with the round-trip time, so that a distant scribe gives about the same throughput as a
- * near one. It asks for THROTTLED_READ_BYTES for every THROTTLED_MILLIS of that time: at 10 ms, five times as much.
+ * A throttled request asks for THROTTLED_READ_BYTES per THROTTLED_MILLIS of round-trip time: 128 KiB at 2 ms, and
+ * 640 KiB at 10 ms. A distant scribe thus gives about the same throughput as a near one.
  */
 const THROTTLED_MILLIS = 2;
 const LINK_MILLIS = 4000;
@@ -56,8 +56,8 @@ export interface LogReaderOptions extends Access {
   /** Called before each request. If it returns true, the request is small, so that it does not keep a server busy. */
   readonly isThrottled?: () => boolean;
   /**
-   * Whether bulk batches must include their content, which is part of an out-of-line value or a plan. If false, they
-   * may arrive as stubs. The default is true for `readScribeLog`, and false for `readClusterLog`.
+   * Whether bulk batches must arrive with their content (part of an out-of-line value, or a plan). If false, they may
+   * arrive as stubs, which lack it. The default is true for `readScribeLog`, and false for `readClusterLog`.
    */
   readonly withBulk?: boolean;
 }
@@ -100,9 +100,9 @@ function refusal(outcome: 'gone' | 'unknown' | 'conflict', address: string, inde
 
 export interface ReadingEnd {
   /**
-   * Reading ends after the batch that contains this index, and waits for that batch to be committed. With Infinity, the
-   * reader follows the log forever, and never gives up on silent scribes. The default is the highest commit index that
-   * a scribe reports when the reading starts.
+   * Reading ends after the batch that contains this index. The reader waits until that batch is committed.
+   * With Infinity, the reader follows the log forever, and never gives up on silent scribes. The default is the highest
+   * commit index that a scribe reports when the reading starts.
    */
   readonly until?: Index;
   /** Ends the reading, without an error. */
@@ -194,8 +194,8 @@ class ClusterReader {
   /** The last entry that was handed to the caller. */
   #prev: EntryId;
   /**
-   * When the caller began to wait for the next batch. Infinity while the caller is processing a batch, so that this
-   * time does not count as a stall of the scribe.
+   * The time since which the caller has been waiting for the next batch. Infinity while the caller is processing a
+   * batch, so that a slow caller is not mistaken for a stalled scribe.
    */
   #waitsSince = systemClock.now();
   /**
@@ -240,8 +240,8 @@ class ClusterReader {
   }
 
   /**
-   * Returns the scribes that can deliver the next entry: according to their last status, they have not dropped it, and
-   * know that it is committed. Scribes with more committed entries on disk come first, so a slow disk comes last.
+   * Returns the scribes that can deliver the next entry. According to its last status, such a scribe still has the
+   * entry and knows that it is committed. The scribes with the most committed entries on disk come first.
    */
   #holders(): string[] {
     const { index } = this.#prev;
@@ -314,9 +314,9 @@ class ClusterReader {
   /**
    * Polls all scribes once a second while reading from the scribe at `address`. Abandons that scribe, by aborting
    * `visit`, in two cases:
-   * - It lags: it has stalled or has nothing more to deliver, although another scribe already knew at the previous poll
-   *   that the next entry is committed.
-   * - Time is up: the caller has waited for GIVE_UP_MILLIS, and this scribe is not among the `#holders`. This case does
+   * - The scribe lags. At the previous poll, another scribe already knew that the next entry is committed. Yet this
+   *   scribe has stalled, or has nothing more to deliver.
+   * - Time is up. The caller has waited for GIVE_UP_MILLIS, and this scribe is not among the `#holders`. This case does
    *   not apply if `end` is Infinity.
    */
   #watch(address: string, end: Index, visit: AbortController): void {

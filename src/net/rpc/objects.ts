@@ -182,8 +182,8 @@ const tooLarge = (what: string, bytes: number, limit: number): ScriptoriumError 
   new ScriptoriumError('TOO_LARGE', `${what} has ${bytes} bytes; the limit is ${limit}`);
 
 /**
- * Fetches an object's descriptor. Rejects with RANGE_GONE if every scribe says that it has no such object, and
- * otherwise with the error of a scribe that failed.
+ * Fetches an object's descriptor from any scribe. If no scribe supplies it, rejects with the error of a scribe that
+ * failed, or with RANGE_GONE if every scribe says that it has no such object.
  */
 export async function describeObject(holders: readonly BlobHolder[], id: ObjectId): Promise<Descriptor> {
   const descriptor = await askAny(holders, `object ${id}`, holders.length, async (holder) => {
@@ -205,8 +205,8 @@ export async function describeObject(holders: readonly BlobHolder[], id: ObjectI
 }
 
 /**
- * The objects that have failed their hash check. `piecesOfObject` reads such an object from one source at a time. The
- * map holds the position in its parameter `sources` of the source to try next.
+ * The objects that have failed their hash check. `piecesOfObject(sources, …)` reads such an object from one source at a
+ * time. Each value says which source to try next, as an index into `sources`.
  */
 const suspects = new Map<ObjectId, number>();
 

@@ -52,8 +52,8 @@ const SILENCE_MILLIS = 5000;
  */
 const GRACE_MILLIS = 200;
 /**
- * A scribe that has not answered within the grace period counts as a straggler for `forMillis`, or until it answers
- * again. If only stragglers remain to answer, `askQuorum` shortens the grace period to `graceMillis`.
+ * A straggler is a scribe that has missed the grace period. It stays one for `forMillis`, or until it next answers. If
+ * `askQuorum` is waiting only for stragglers, it shortens the grace period to `graceMillis`.
  */
 const STRAGGLER = { graceMillis: 20, forMillis: 10_000 };
 /**
@@ -61,7 +61,9 @@ const STRAGGLER = { graceMillis: 20, forMillis: 10_000 };
  * or another scribe may have taken its address since.
  */
 const ZONE_MILLIS = 30_000;
-/** A poll opens its new links this far apart, because several TLS handshakes at once would delay a leader's writes. */
+/**
+ * The pause between the links that one poll opens. Several TLS handshakes at once would delay the writes of a leader.
+ */
 const APART_MILLIS = 50;
 /** A poll waits this long for a status. An answer that comes later is used by the next poll. */
 const LATE_MILLIS = 500;
@@ -178,8 +180,9 @@ export class Peer implements Callee {
 }
 
 /**
- * A pending request for a status. `ended` resolves with the result. `inTime` resolves when the result arrives or after
- * LATE_MILLIS, whichever comes first.
+ * A pending request for a status.
+ * - `ended` resolves with the result.
+ * - `inTime` resolves when the result arrives or after LATE_MILLIS, whichever comes first.
  */
 interface Question {
   readonly ended: Promise<Asked>;
@@ -438,9 +441,9 @@ interface Failed {
 }
 
 /**
- * The error codes that say little about a cause, from the most to the least informative. When several scribes fail,
- * `failure` below reports only one of their codes: one that is not listed here if possible, or else the earliest in
- * this list. RANGE_GONE is last, because "this does not exist" is true only if every scribe says so.
+ * Ranks error codes from the most to the least informative, so that `failure` can choose one code when several scribes
+ * fail. Any code that is not listed ranks above all of these. RANGE_GONE is last, because "this does not exist" is true
+ * only if every scribe says so.
  */
 const VAGUE = ['UNREACHABLE', 'CONNECTION_LOST', 'CORRUPT', 'RANGE_GONE'];
 
@@ -458,9 +461,10 @@ export interface Gathered<T> {
 }
 
 /**
- * The stragglers (see `STRAGGLER`): for each address, the time until which that scribe counts as one. The map is global
- * so that it outlives the links. Storing a snapshot calls `askQuorum` about ten times, each time with new links.
- * Waiting the full grace period for a dead scribe each time would slow the snapshot down while the log keeps growing.
+ * Maps the address of each straggler (see `STRAGGLER`) to the time at which it stops being one.
+ *
+ * The map is global so that it outlives the links. Storing a snapshot calls `askQuorum` about ten times, each time with
+ * new links. If each call waited the full grace period for the same dead scribe, the snapshot would be slow.
  */
 const stragglers = new Map<string, number>();
 
@@ -468,8 +472,8 @@ const stragglers = new Map<string, number>();
  * Runs `act` for all scribes concurrently. Resolves when all calls of `act` have settled, or at the end of a short
  * grace period, with the answers and failures so far. Never rejects: the caller must count the answers.
  * @param enough - The grace period starts when this many scribes have succeeded.
- * @param useful - The fewest answers that are of any use to the caller. The grace period also starts when so many
- * scribes have failed that this number cannot be reached.
+ * @param useful - The fewest answers that are of any use to the caller. The grace period also starts once failures
+ * have made it impossible to get this many answers.
  */
 export function askQuorum<Scribe extends { readonly address: string }, T>(
   scribes: readonly Scribe[],
@@ -521,7 +525,7 @@ export function askQuorum<Scribe extends { readonly address: string }, T>(
 }
 
 /**
- * If no answer comes, `askAny` asks one more scribe after
+ * How long `askAny` waits for an answer before it asks one more scribe:
  * `max(MIN_WAIT_MILLIS, WAIT_FACTOR * the fastest scribe's latency)`.
  */
 const MIN_WAIT_MILLIS = 250;

@@ -26,15 +26,15 @@ export interface Usage extends ProcessTimes {
   readonly written?: ScribeStatus['written'];
   /** How long a worker has delayed writes so that a snapshot could keep up with them. Absent for a scribe. */
   readonly throttledMillis?: number;
-  /** Whether a snapshot is due, and some worker is rebuilding the state from the log for it. Absent for a scribe. */
+  /** Whether some worker is replaying the log in order to take a snapshot that is due. Absent for a scribe. */
   readonly isRebuilding?: boolean;
   /** The current term if the server is the leader; otherwise absent. */
   readonly leadingTerm?: number | undefined;
 }
 
 /**
- * Round trips are measured at least `count` times, and for at least `millis`. On a fast link, the first few hundred are
- * too slow, because the JIT compiler is still warming up.
+ * Round trips are measured at least `count` times, and for at least `millis`. A fast link needs the minimum time,
+ * because its first few hundred round trips are slowed by the warm-up of the JIT compiler.
  */
 const ROUND_TRIPS = { count: 5, millis: 150 };
 /** Throughput is measured for this many milliseconds, plus the time of `FILL_ROUND_TRIPS` round trips. */
@@ -42,8 +42,8 @@ const FILL_MILLIS = 400;
 /** TCP needs about this many round trips to reach its full speed. */
 const FILL_ROUND_TRIPS = 16;
 /**
- * Throughput is measured with bursts of data. The bursts double in size until the end of a burst waits about this long
- * in the link's queue. Much larger bursts could delay heartbeats and cause an election.
+ * Throughput is measured with bursts of data. The bursts double in size until sending one takes about this long. Much
+ * larger bursts could delay heartbeats on the same link, and cause an election.
  */
 const QUEUE_MILLIS = 30;
 const MAX_BURST_BYTES = 8 * 1024 * 1024;

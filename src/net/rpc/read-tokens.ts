@@ -2,8 +2,10 @@
  * Issues and uses read tokens (wire/read-token.ts), with which a client reads data blobs directly from the scribes.
  *
  * A worker fetches a secret key from each scribe, and signs the permitted ranges with each key (`ReadTokenIssuer`). The
- * client shows the token to any of those scribes (`TokenReader`). A token is only a shortcut, because a worker can
- * deliver the same bytes. So neither side waits long for a scribe that it cannot reach.
+ * client shows the token to any of those scribes (`TokenReader`).
+ *
+ * Neither the worker nor the client waits long for an unreachable scribe, because the client can always read the same
+ * bytes through a worker.
  */
 import { idleClock, setStallAwareTimeout, systemClock } from '../../base/clock.ts';
 import { Semaphore } from '../../base/concurrency.ts';
@@ -15,9 +17,10 @@ import type { Access } from '../security.ts';
 import { ask, askAny, askQuorum, type Peer, Peers } from './peers.ts';
 
 /**
- * Age limits for a scribe's key on a worker. When the key is `renewed` milliseconds old, the worker fetches it again.
- * When it is `used` milliseconds old, the worker stops signing with it. Scribes accept a key for 30 s, which leaves the
- * client time to use its token.
+ * Age limits for a scribe's key on a worker, in milliseconds:
+ * - `renewed`: at this age, the worker fetches the key again.
+ * - `used`: at this age, the worker stops signing with the key. Scribes accept a key for 30 s, so a client still has
+ *   time to use a token that was signed at the last moment.
  */
 const KEY_MILLIS = { renewed: 5000, used: 15_000 };
 
@@ -72,7 +75,7 @@ export async function redeem({ ranges, scribes }: ReadToken, scribe: Peer): Prom
   return piece;
 }
 
-/** The maximum number of blocks being read concurrently. It keeps a caller below a scribe's request limit per link. */
+/** How many blocks one caller may read at a time. This keeps the caller within a scribe's limit for one link. */
 const MAX_READING_BLOCKS = 2 * MAX_PIECE_BLOCKS;
 /** A smaller read counts as this many blocks, so that at most 16 reads are pending. */
 const MIN_READ_BLOCKS = MAX_READING_BLOCKS / 16;
@@ -92,8 +95,8 @@ export class ReadWindow {
  */
 const FIRST_LINK_MILLIS = 500;
 /**
- * How long a read waits for one scribe before it also asks a second scribe. A client waits longer than a server does,
- * because the client's own network may be the bottleneck, and a second reply would then only slow down the first.
+ * How long a read waits for one scribe before it also asks a second scribe. This is longer than the default of
+ * `askAny`. The client's own network may be the bottleneck, and a second reply would then only slow down the first.
  */
 const SECOND_SCRIBE_MILLIS = 1000;
 const REDIAL_MILLIS = 10_000;

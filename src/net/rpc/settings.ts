@@ -4,7 +4,7 @@
  *
  * 1. The settings that the server was started with.
  * 2. "Kept" settings, which an operator sets and which the server keeps until it stops.
- * 3. An override, which expires after a time, called its lease, unless it is renewed. So a tool that overrides settings
+ * 3. An override, which lasts for a limited time (its lease) unless it is renewed. So a tool that overrides settings
  *    and then crashes leaves no change behind.
  *
  * Neither kept settings nor overrides are written to disk.
@@ -65,7 +65,7 @@ export interface SettingsLeaseOptions {
   readonly names: readonly (keyof Settings)[];
   /**
    * Applies `override` on top of the settings that the server was started with, and returns all settings now in force.
-   * The argument holds layers 2 and 3, already merged. If this function throws, it must have changed nothing.
+   * Despite its name, `override` includes the kept settings. If this function throws, it must have changed nothing.
    */
   apply(override: Settings): Settings;
   readonly clock: Pick<Clock, 'now' | 'setTimer'>;

@@ -40,9 +40,10 @@ export async function storeSnapshot(
 }
 
 /**
- * Marks a stored snapshot as verified, and resolves when a quorum has recorded that durably. The `Retention` says how
- * much of the log before the snapshot the scribes keep; a later call can change it. After an error, the snapshot may
- * still become verified: if even one scribe has recorded the verification, the others learn it from that scribe.
+ * Marks a stored snapshot as verified, and resolves when a quorum has recorded that durably. After an error, the
+ * snapshot may still become verified: if even one scribe has recorded the verification, the others learn it from there.
+ *
+ * The `Retention` says how long the scribes keep the entries that the snapshot covers. A later call can change it.
  */
 export function markVerified(
   access: Access,
@@ -95,8 +96,8 @@ export interface ListedSnapshot {
 }
 
 /**
- * Returns the verified snapshots of the scribes that answer, newest first. An empty result is trusted only if at least
- * half of the scribes have answered. If fewer have, this function rejects with the errors of the others.
+ * Returns the verified snapshots of the scribes that answer, newest first. If none is found and fewer than half of the
+ * scribes have answered, rejects with the errors of the other scribes, because those may still have a snapshot.
  */
 export async function listSnapshots(
   access: Access,
@@ -132,7 +133,8 @@ export const readSnapshot = (
 /**
  * Asks a worker to take a snapshot. Resolves when the snapshot is verified. Rejects with the worker's refusal.
  *
- * @param queries Recent queries with which to verify the snapshot. A leader passes them when it delegates to a learner.
+ * @param queries Recent queries with which to verify the snapshot. A leader passes them when it asks a learner to take
+ * the snapshot.
  */
 export async function requestSnapshot(connection: Connection, queries?: readonly Uint8Array[]): Promise<Snapshot> {
   return (await ask(connection, { kind: 'takeSnapshot', ...(queries && { queries }) }, 'snapshotDescription')).snapshot;

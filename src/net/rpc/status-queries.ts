@@ -313,8 +313,8 @@ export async function awaitLeader(
     const leader = leaderAmong(statuses);
     const [, mismatch] = leader?.notReady?.split(`${WRONG_MACHINE}: `) ?? [];
     if (mismatch !== undefined) throw new ScriptoriumError('HALTED', mismatch, { outcome: 'not-executed' });
-    // A new leader's commit index may still be too low, so it is not enough that the leader has applied up to there.
-    // It must also have applied its whole log as of `firstSeen`, the first status in which it led in this term.
+    // A new leader's commit index may still be too low. So the leader must also have applied all entries that its log
+    // held when a poll first saw it lead in this term (`firstSeen`).
     if (leader !== null && leader.term !== firstSeen?.term) firstSeen = leader;
     if (leader !== null && leader.appliedIndex >= Math.max(leader.commitIndex, firstSeen?.tailIndex ?? 0))
       return leader;

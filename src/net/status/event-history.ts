@@ -132,8 +132,10 @@ export class History {
   }
 
   /**
-   * Starts sampling. At the end of each interval, records a sample and then calls `intervalEnds`. The sample has the
-   * growth of `total` during the interval, and percentiles of the values that were added to `durations` in that time.
+   * Starts to record one sample per interval.
+   * @param total - Returns a running count. A sample holds the increase of that count during the interval.
+   * @param durations - The latencies. A sample holds percentiles of those that were added during the interval.
+   * @param intervalEnds - Called after each sample.
    */
   sample(total: () => number, durations: Durations, intervalEnds: () => void = () => {}): void {
     let before = total();

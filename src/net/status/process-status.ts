@@ -7,15 +7,15 @@ import { PROTOCOL_MAX } from '../../wire/protocols.ts';
 import { descriptorLimit } from '../descriptor-budget.ts';
 import type { Security } from '../security.ts';
 
-/** The machine and the process of a server. */
+/** A server's process, and the computer on which it runs. */
 export interface HostStatus {
-  /** The name of the machine. */
+  /** The computer's host name. */
   readonly name: string;
   /** The processor's model. */
   readonly cpu: string;
   /** How many logical processors this process may use. */
   readonly cores: number;
-  /** The total memory of the machine. */
+  /** The computer's total memory. */
   readonly memoryBytes: number;
   /** The release of the operating system's kernel. */
   readonly kernel: string;
@@ -25,7 +25,7 @@ export interface HostStatus {
   readonly node: string;
   /** The newest protocol that the server speaks. */
   readonly protocol: number;
-  /** The clock of the machine when the server answered, in milliseconds since 1970. */
+  /** The computer's clock when the server answered, in milliseconds since 1970. */
   readonly wallMillis: number;
   /** How many file descriptors the process has open, and its limit (`ulimit -n`); null if the limit is unknown. */
   readonly descriptors: { readonly open: number; readonly limit: number } | null;

@@ -1,7 +1,7 @@
 /**
- * Validates the statuses, metrics and alarms that services report. A user's service may return anything, and a remote
- * server may send anything as its status. Neither may break the commands `status` and `check` or the dashboard, so
- * malformed values are refused or left out here.
+ * Validates the statuses, metrics and alarms that services report. A user's service can return anything, and a remote
+ * server can send anything as its status. Malformed values are refused or left out here, so that they cannot break the
+ * dashboard or the commands `status` and `check`.
  */
 
 import { type Alarm, boundedAlarm, MAX_ALARMS } from '../../base/alarms/alarms.ts';

@@ -39,8 +39,8 @@ export interface StatusTable {
  */
 export interface ServiceStatus {
   /**
-   * Statistics for programs. They appear in `status --json` and `/status`, where `statsOf` finds them. A bug report
-   * includes only their numbers and booleans.
+   * Statistics for programs. They appear in `status --json` and `/status`, and `statsOf` reads them from a status. Of
+   * these statistics, a bug report includes only the numbers and booleans.
    */
   readonly stats?: object;
   /**
@@ -64,7 +64,10 @@ export interface MetricSample {
 
 /** A metric for Prometheus. Create it with `gauge` or `counter`. */
 export interface ServiceMetric {
-  /** May contain only letters, digits and `_`, as may label names. If the name is taken, this metric is left out. */
+  /**
+   * The metric's name. Like the names of labels, it may contain only letters, digits and `_`. If another metric already
+   * has this name, this metric is left out.
+   */
   readonly name: string;
   /** A counter only grows while its process runs. A gauge may also fall. */
   readonly type: 'gauge' | 'counter';

@@ -39,7 +39,7 @@ export interface ObjectsStatus {
   readonly missing: readonly IncompleteObject[];
   /** Number of damaged objects that were replaced since this scribe started. */
   readonly repaired: number;
-  /** The `detail` of the alarm `failing-repair`, or null if it is not raised. It is here for older versions to read. */
+  /** For older versions: the `detail` of the alarm `failing-repair`, or null if that alarm is not raised. */
   readonly lastError: string | null;
 }
 
@@ -55,9 +55,8 @@ export interface DataBlobsStatus {
    */
   readonly excessBytes?: number;
   /**
-   * How many bytes of cold data blobs the scribe has room to fetch again. (A cold data blob is one that the archive
-   * has, so the scribe may have deleted its own copy.)
-   * Absent in older versions.
+   * The bytes that the scribe has free for fetching cold data blobs again. A data blob is cold if the archive has it,
+   * so that the scribe may have deleted its own copy. Absent in older versions.
    */
   readonly spareBytes?: number;
   /** Number of data blobs that this scribe lacks. It gets them from the other scribes. */
@@ -68,7 +67,7 @@ export interface DataBlobsStatus {
   readonly repaired: number;
   /** True if the scribe refused the last data blob for lack of space, and has deleted no data blob since. */
   readonly isFull: boolean;
-  /** The `detail` of the alarm `failing-repair`, or null if it is not raised. It is here for older versions to read. */
+  /** For older versions: the `detail` of the alarm `failing-repair`, or null if that alarm is not raised. */
   readonly lastError: string | null;
 }
 
@@ -78,15 +77,15 @@ export interface IndexedConfiguration extends Configuration {
   readonly index: number;
 }
 
-/** A server's tuning settings: the size and number of batches for a worker, and of journal blocks for a scribe. */
+/** A server's tuning settings. They set the size and number of a worker's batches, or of a scribe's journal blocks. */
 export interface SettingsStatus {
   /** The settings that are in force now. */
   readonly settings: Settings;
   /** The settings that `tune --apply` has set. They last until the server stops. Absent before protocol 19. */
   readonly kept?: Settings;
   /**
-   * The settings that `tune` is trying out, or null. Unless `tune` renews them, the server returns to the `configured`
-   * settings after `leftMillis`.
+   * The settings that `tune` is trying out, or null. They expire after `leftMillis` unless `tune` renews them. The
+   * server then returns to `configured`, which are its settings from startup together with `kept`.
    */
   readonly override: { readonly settings: Settings; readonly configured: Settings; readonly leftMillis: number } | null;
 }
@@ -116,9 +115,8 @@ export interface ScribeStatus extends SettingsStatus {
   /** Size of the log on this disk. A snapshot lets the scribe drop the entries that it covers. */
   readonly logBytes: number;
   /**
-   * The size of the log after the newest snapshot, from which the leader decides when to take the next snapshot. Most
-   * out-of-line values that are still in use are not counted. For entries that were written before the scribe started,
-   * the size is estimated.
+   * The estimated size of the entries that follow the newest snapshot. The leader uses it to decide when to take the
+   * next snapshot. Large out-of-line values that are still in use count only in part, as a snapshot cannot free them.
    */
   readonly logBytesSinceSnapshot: number;
   /** True if the disk is running out of space, and the log is so large that a snapshot would help. */
@@ -236,9 +234,8 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   /** The settings of the running code, as they were given. The hash `code` covers them. Absent if there are none. */
   readonly machineSettings?: Readonly<Record<string, unknown>>;
   /**
-   * The major version of Node.js that produced the answers to this worker's last applied commands, which is the version
-   * of the leader at that time. Absent if the log does not record it, or if the state machine's results cannot depend
-   * on the version.
+   * The major version of Node.js on the leader that answered the commands which this worker applied last. Absent if the
+   * log does not record the version, or if the state machine's results cannot depend on the version.
    */
   readonly answeringNodeMajor?: number;
   /**
@@ -251,9 +248,8 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   /** How much memory the state needs, as last measured; null until the first garbage collection. */
   readonly memory: MemoryUse | null;
   /**
-   * This worker's newest state hashes, oldest first. Each consists of a checksum of all command results, followed by
-   * the state machine's `digest` if it has one. Only tools such as `stress` read this field. Workers compare their
-   * states through the log.
+   * This worker's newest state hashes, oldest first, for tools such as `stress`. Each is a checksum of all command
+   * results, followed by the result of the state machine's optional `digest` method.
    */
   readonly digests: readonly StateDigest[];
   /** The number of client sessions in the state. Sessions make sure that a repeated call is applied only once (C01). */

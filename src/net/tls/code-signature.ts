@@ -41,7 +41,7 @@ export function whyNotSigned(credentials: Credentials, content: Uint8Array, sign
 
 /**
  * Whether the signer's certificate has the same issuer as this process's certificate. If not, the caller should sign
- * the code anew. The other issuer may be an old certificate authority, and the signature becomes invalid when the
+ * the code anew: the signer's issuer may be an old certificate authority, and the signature becomes invalid when the
  * cluster stops trusting that authority.
  */
 export function hasOwnIssuer({ settings }: Credentials, signature: string): boolean {

@@ -28,7 +28,7 @@ import { random } from '../../base/random.ts';
 import { type CertifiedName, nameIn, uriOf } from './certified-name.ts';
 import { certificatesIn, isSignedBy, serialOf, serialsIn } from './signatures.ts';
 
-/** If the files cannot be loaded at startup, someone may be replacing them. A second attempt follows this pause. */
+/** The pause before a second attempt to load the files at startup. The first may fail while they are being replaced. */
 const REPLACED_MILLIS = 200;
 /**
  * When an authority is removed from `ca.crt`, the connections that relied on it must be closed and reopened. A leader
@@ -42,8 +42,9 @@ const TURN_MILLIS = 100;
  */
 const GRACE_MILLIS = 1000;
 /**
- * A connection keeps the certificate with which it was opened, even after a renewal. It is closed at a random moment
- * within this span before that certificate expires, so that a server does not lose all its links simultaneously.
+ * A connection keeps the certificate with which it was opened, even after a renewal, so it must be closed before that
+ * certificate expires. The moment is chosen at random within this last span before the expiry, so that a server does
+ * not lose all its links simultaneously.
  */
 const LAST_SPAN_MILLIS = 60_000;
 /** The longest time between checks for expiry. One long timer would miss an expiry if the wall clock jumps. */
@@ -85,11 +86,12 @@ function shownWith(certificate: X509Certificate): Chain {
 }
 
 /**
- * Builds the chain of a certificate towards its root. An authority that was renewed with the same key has two
- * certificates that both fit as the issuer. We prefer one that is valid now, then one that is among `authorities`, and
- * then the one that expires last.
+ * Builds the chain of a certificate towards its root, with issuers from both `shown` and `authorities`.
+ *
+ * Several certificates can fit as the issuer, if an authority was renewed with the same key. We then prefer one that is
+ * valid now, next one that is among `authorities`, and finally the one that expires last.
  * @param shown The certificate, followed by the issuers that came with it.
- * @param authorities The trusted authorities. The chain may use issuers from both lists.
+ * @param authorities The trusted authorities.
  */
 function chainOf(shown: Chain, authorities: Chain, nowMillis: number): Chain {
   const rank = (certificate: X509Certificate): number =>
@@ -126,8 +128,8 @@ const firstToEnd = (chain: Chain): X509Certificate =>
   chain.reduce((first, certificate) => (endOf(certificate) < endOf(first) ? certificate : first));
 
 /**
- * Returns the reason if a certificate of the chain has expired or is not valid yet; otherwise null. `subject` is what
- * the reason calls the chain's first certificate.
+ * Returns the reason if a certificate of the chain has expired or is not valid yet; otherwise null.
+ * @param subject The name to use in the message for the chain's first certificate.
  */
 function whyNotNow(chain: Chain, subject: string, nowMillis: number): string | null {
   for (const [position, certificate] of chain.entries()) {
@@ -146,9 +148,9 @@ function whyNotNow(chain: Chain, subject: string, nowMillis: number): string | n
 function missingPurpose(chain: Chain, { role }: CertifiedName): string | null {
   const needed: (keyof typeof PURPOSES)[] =
     role === 'scribe' || role === 'worker' ? ['clientAuth', 'serverAuth'] : ['clientAuth'];
-  // Node.js puts the extended key usage in `keyUsage`, as numeric OIDs. A certificate without an extended key usage
-  // serves any purpose. Deno fills `keyUsage` with the names of the plain key usage instead, so entries that are not
-  // numeric are ignored. On Deno, only the handshake checks the purpose.
+  // Node.js puts the extended key usage in `keyUsage`, as numeric OIDs. A certificate without any such OID passes,
+  // because it serves any purpose. Deno puts only the names of the plain key usage there, so on Deno every certificate
+  // passes, and the purpose is checked only in the TLS handshake.
   const isMissing = (purpose: keyof typeof PURPOSES): boolean =>
     chain.some(({ keyUsage }) => keyUsage?.some((usage) => /^\d/.test(usage)) && !keyUsage.includes(PURPOSES[purpose]));
   return needed.find(isMissing) ?? null;
@@ -237,7 +239,7 @@ export class Credentials {
     return this.#material.name;
   }
 
-  /** The start of the validity of the certificate that determines `endsMillis`, in milliseconds since 1970. */
+  /** When the certificate that expires at `endsMillis` became valid, in milliseconds since 1970. */
   get startsMillis(): number {
     return startOf(firstToEnd(this.#material.chain));
   }
@@ -290,8 +292,10 @@ export class Credentials {
    * Returns the identity in the peer's certificate, which the TLS handshake must already have verified. Throws
    * BAD_CERTIFICATE if the certificate is not valid for this cluster.
    *
-   * From then on the connection is watched. It is closed immediately if the certificate is withdrawn, and within two
-   * seconds if its authority is removed. At the latest, it is closed when a certificate of its chain expires.
+   * From then on the connection is watched. It is closed:
+   * - immediately, if the certificate is withdrawn;
+   * - within two seconds, if the certificate's authority is removed from `ca.crt`;
+   * - at the latest when the certificate or one of its issuers expires.
    */
   identify(
     socket: Duplex & Pick<TLSSocket, 'getPeerX509Certificate' | 'remoteAddress'>,
@@ -385,8 +389,8 @@ export class Credentials {
       const material = await read(this.directory);
       if (uriOf(material.name) !== uriOf(this.name))
         throw bad(`the new tls.crt is for another identity, ${uriOf(material.name)}`);
-      // Check our own certificate only if it has changed. Otherwise, once it had expired, every reload would fail, and
-      // a new `revoked` or `ca.crt` could not take effect.
+      // Check our own certificate only if it has changed. If an expired certificate made every reload fail, a new
+      // `revoked` or `ca.crt` could not take effect.
       if (material.settings.cert !== this.#material.settings.cert) checkUsable(this.directory, material);
       this.#material = material;
     } catch (error) {

@@ -2,7 +2,7 @@
 
 /**
  * The explanation for each error code. "Its certificate" means the peer's certificate. Do not reword "of an unknown
- * authority": where certificates are made from a secret, callers replace that phrase with "not of this secret".
+ * authority". Callers that make their certificates from a secret look for that phrase, and replace it.
  */
 const REASONS: ReadonlyMap<string | undefined, string> = new Map([
   ['ERR_SSL_HTTP_REQUEST', 'the caller connected without TLS'],
@@ -30,7 +30,7 @@ const codeOf = ({ code, message }: TlsError): string | undefined =>
 
 export const explainTls = (error: TlsError): string => REASONS.get(codeOf(error)) ?? error.message;
 
-/** Whether the other side answered, and the connection failed because of certificates or because one side lacks TLS. */
+/** Whether the failure is due to certificates, or to one side not using TLS. If so, the other side did answer. */
 export const isAboutCertificates = (error: TlsError): boolean => REASONS.has(codeOf(error));
 
 /**

@@ -121,8 +121,8 @@ export async function issueCertificate(
 }
 
 /**
- * Imports the authority's key for signing. An operator may have made the key with other tools, so Node's parser reads
- * it first: that parser knows every form of PEM.
+ * Imports the authority's key for signing. The key is parsed with `createPrivateKey`, which accepts every form of PEM,
+ * because an operator may have made the key with other tools.
  */
 async function signingKeyOf(authority: CertificateWithKey): Promise<webcrypto.CryptoKey> {
   const key = createPrivateKey(authority.key);

@@ -56,9 +56,11 @@ function certificateOf(encoded: Buffer): X509Certificate {
 const failure = (code: string, message: string): Error => Object.assign(new Error(message), { code });
 
 /**
- * Emits `secureConnect` after the handshake. If the peer's certificate is invalid, a dialling socket emits an error
- * instead. An accepting socket emits `secureConnect` even then, so its user must check `authorized`. The stream applies
- * no back-pressure to its input, so the reader must consume or discard all data.
+ * Emits `secureConnect` after the handshake. If the peer's certificate is invalid, the two sides differ:
+ * - A dialling socket emits an error instead.
+ * - An accepting socket still emits `secureConnect`, so its user must check `authorized`.
+ *
+ * The stream applies no back-pressure to its input, so the reader must consume or discard all data.
  */
 export class NativeTlsSocket extends Duplex implements SecureSocket {
   /** The underlying TCP socket. */

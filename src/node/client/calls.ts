@@ -279,7 +279,7 @@ export class Call<T> {
 }
 
 export class Calls {
-  /** The open calls form a linked list, because keeping a call in a Set would cost more than all other work for it. */
+  /** The open calls form a linked list. A Set would cost more per call than all the other work on that call. */
   #first: Call<never> | null = null;
   #last: Call<never> | null = null;
   #cancelSweep: (() => void) | null = null;
@@ -343,8 +343,8 @@ export class Calls {
   }
 
   /**
-   * Schedules the next sweep, which rejects the calls that are past their deadline. When the timer fires, the sweep
-   * first lets the process read the answers that have already arrived, so that those calls do not expire.
+   * Schedules the next sweep, which rejects the calls that are past their deadline. Between the timer and the sweep,
+   * the event loop gets to read the sockets, so that a call whose answer has already arrived does not expire.
    */
   #sweepLater(): void {
     this.#cancelSweep = systemClock.setTimer(SWEEP_MILLIS, () => {

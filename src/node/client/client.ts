@@ -220,8 +220,9 @@ export class Client implements LogService {
   }
 
   /**
-   * Appends an entry that is replicated and fsynced, but that no state machine sees. It needs an operator's
-   * certificate. Without `evenIfFull`, a cluster that cannot compact its log refuses it with SNAPSHOT_REFUSED.
+   * Appends a synthetic entry, which is replicated and fsynced, but which no state machine sees. The client needs an
+   * operator's certificate. Only a snapshot removes such entries from the disks. So if snapshots are off or keep
+   * failing, the call rejects with SNAPSHOT_REFUSED, unless `evenIfFull` is set.
    * @internal
    */
   proposeSynthetic(bytes: Uint8Array, options?: ProposeOptions): Promise<Applied> {
@@ -229,7 +230,7 @@ export class Client implements LogService {
   }
 
   /**
-   * Appends several entries that no state machine sees, of at most 4 MiB in total. It needs an operator's certificate.
+   * Like `proposeSynthetic`, for several entries of at most 4 MiB in total.
    * @internal
    */
   proposeSyntheticBatch(entries: readonly Uint8Array[], options?: ProposeOptions): Promise<AppliedBatch> {
@@ -326,8 +327,8 @@ export class Client implements LogService {
   }
 
   /**
-   * Sends the commands of `call` once, for a worker that forwards its own proposals to the leader. An error is passed
-   * to `failed`, and that worker decides whether to retry.
+   * Sends the commands of `call` without retries. A worker uses this to forward its own proposals to the leader. Any
+   * error is passed to `failed`, so that the forwarding worker can decide whether to retry.
    * @internal
    */
   passOn(call: Call<Proposed>, commands: EncodedCommands, failed: (error: unknown) => void): void {
@@ -379,9 +380,9 @@ export class Client implements LogService {
       const memory = framePool.take(frame.reduce((bytes, { commands }) => bytes + commands.bytes, PROPOSAL_HEAD_BYTES));
       const { commands } = frame[0]!;
       const build = proposalOf(frame, memory);
-      // An out-of-line value is sent in pieces, one per frame. Normally each frame's head is written in place, in front
-      // of its piece. But if the value is "lent", a link may still be sending an earlier attempt from that memory. The
-      // memory must then not change, so the pieces are copied.
+      // An out-of-line value is sent in pieces, one per frame. To avoid a copy, each frame's head is normally written
+      // into free memory in front of the piece. But `isOutOfLineValueLent` means that a link may still be sending an
+      // earlier attempt from that memory. The memory must then not change, so the pieces are copied.
       const { outOfLineValue, isOutOfLineValueLent } = commands;
       const encode = (request: number) =>
         outOfLineValue === undefined
@@ -400,8 +401,8 @@ export class Client implements LogService {
   }
 
   /**
-   * Sends a request, and retries it if the worker refuses it. If `repeats` is `at-will`, the request is safe to repeat,
-   * so it is also retried if its answer was lost.
+   * Sends a request, and retries it if the worker refuses it.
+   * @param repeats `at-will` if the request is safe to repeat. It is then also retried if its answer was lost.
    */
   async #ask(
     options: CallOptions,
@@ -431,8 +432,8 @@ export class Client implements LogService {
   /**
    * Sends one request and returns its answer, or throws the worker's refusal. After a refusal in WRONG_WORKER_CODES,
    * the client switches to another worker.
-   * @param frame The calls that this request may cause to take effect. They are marked as `sent`. The mark is removed
-   * if the worker answers that it has not executed them.
+   * @param frame The calls that may take effect through this request. Their flag `sent` is set, and is cleared again if
+   * the worker answers that it has not executed them.
    */
   async #exchange(
     connection: Connection,
@@ -521,8 +522,8 @@ const mismatch = (asked: string, answer: Answer): ScriptoriumError =>
 const CHECK_MILLIS = 3000;
 /**
  * The pause between searches for a worker in the client's zone doubles after each failed search, within these bounds.
- * It starts short, because a new client knows few workers at first and soon discovers more. It grows because a zone may
- * have no worker for a long time.
+ * The first pause is short, because a new client knows few workers and soon discovers more. The longest pause is for a
+ * zone that has no worker for a long time.
  */
 const FIRST_PAUSE_MILLIS = 100;
 const MAX_PAUSE_MILLIS = 30_000;
@@ -536,8 +537,8 @@ interface NearWorkerOptions {
 }
 
 /**
- * Keeps a connection for reads to a ready worker in the client's zone. Any worker can serve linearizable reads. The
- * search runs in the background, so no read waits for it. Until it succeeds, reads use the connection to the leader.
+ * Keeps a connection to a ready worker in the client's zone, for reads. Any worker can serve linearizable reads. The
+ * search for such a worker runs in the background. Until one is found, reads use the connection to the leader.
  */
 class NearWorker {
   readonly #options: NearWorkerOptions;

@@ -34,8 +34,8 @@ export class EncodedCommands {
   #outOfLineMemory: Buffer[] | null = null;
 
   /**
-   * @param from - A number creates an empty instance with that capacity in bytes. A buffer holds commands that are
-   * already encoded. The buffer is used without a copy, and no commands may be added to it.
+   * @param from - Either the capacity in bytes of a new, empty instance, or a buffer of encoded commands. Such a buffer
+   * is used without a copy, and no commands may be added to it.
    * @param count - The number of commands in `from`, if that is a buffer.
    */
   constructor(from: number | Buffer, count = 0) {

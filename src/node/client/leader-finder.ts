@@ -28,8 +28,8 @@ const DIAL_ROUND_TRIPS = 4;
 export interface LeaderFinderOptions extends Omit<ConnectionOptions, 'address' | 'toldOfWorkers' | keyof Access> {
   readonly access: Access;
   /**
-   * If true, the client learns the addresses of other workers. If false, it uses only the given addresses, and gives up
-   * an attempt to connect sooner, so that the application can soon try newer addresses.
+   * If true, the client learns the addresses of other workers. If false, it uses only the given addresses. Its attempts
+   * to connect then time out sooner, so that the caller can move on to newer addresses.
    */
   readonly discover: boolean;
   /** Runs before each attempt to connect. If it rejects, the attempt fails with that error. */
@@ -41,8 +41,8 @@ export class LeaderFinder {
   readonly #known: KnownWorkers;
   readonly #options: LeaderFinderOptions;
   /**
-   * For each address in the client's options: the error with which it refused the last attempt to connect, such as a
-   * wrong certificate or cluster. Null if it did not refuse.
+   * For each address in the client's options: the error with which the server there refused the last attempt to
+   * connect, for example because of a wrong certificate or cluster. Null if the server did not refuse.
    */
   readonly #refusals: Map<string, ScriptoriumError | null>;
   readonly #standbys: StandbyConnections;
@@ -149,7 +149,7 @@ export class LeaderFinder {
     );
   }
 
-  /** Keeps a connection that opened too late as a standby. Its worker has answered, so it is no longer avoided. */
+  /** Makes a standby of a connection that opened too late. Its worker has answered, and so is no longer avoided. */
   #putAside(late: Connection): void {
     this.#trust(late.address);
     this.#standbys.put(late);
@@ -485,8 +485,8 @@ class StandbyConnections {
 }
 
 /**
- * An address such as a load balancer's may lead to several workers. If the worker behind it has been answering for this
- * long that it does not lead, the client dials the address again, in the hope of reaching another worker.
+ * An address such as a load balancer's may lead to several workers. If the connected worker keeps answering "not the
+ * leader" for this long, the client dials the address again, in the hope of reaching another worker.
  */
 const REDIAL_MILLIS = 1_000;
 
@@ -500,8 +500,8 @@ class RelayFallback {
   /** For each connection whose worker was asked to relay: to which leader, and when it was asked. */
   readonly #relays = new WeakMap<Connection, { readonly leader: string; readonly since: number }>();
   /**
-   * For each connection: when its worker first and last answered that it does not lead. If two such answers are at
-   * least REDIAL_MILLIS apart, the later one becomes the new `first`.
+   * For each connection: the times at which its worker first and last answered "not the leader". After a pause of at
+   * least REDIAL_MILLIS between two such answers, the later answer becomes the new `first`.
    */
   readonly #refusals = new WeakMap<Connection, { readonly first: number; readonly last: number }>();
 
@@ -510,8 +510,8 @@ class RelayFallback {
   }
 
   /**
-   * Records that `address` has answered. `used` is the connection that the client sends its requests on. If its worker
-   * is relaying them to a leader that no longer counts as unreachable, asks that worker to stop relaying.
+   * Records that `address` has answered. `used` is the connection on which the client sends its requests. The worker on
+   * `used` is asked to stop relaying if the leader to which it relays no longer counts as unreachable.
    */
   reached(address: string, used: Connection | null): void {
     if (address === this.#unreached) this.#unreached = null;
@@ -522,8 +522,9 @@ class RelayFallback {
   }
 
   /**
-   * Returns true if the client should stay with `worker`, because the `leader` that it names is unreachable. The first
-   * such call asks the worker to relay. If it still refuses requests `timeoutMillis` later, the result is false.
+   * Returns true if the client should stay with `worker`, because `leader`, which that worker has named, is
+   * unreachable. The first such call asks the worker to relay. Returns false if the worker still refuses requests
+   * `timeoutMillis` after it was asked.
    */
   staysWith(worker: Connection, leader: string, timeoutMillis: number): boolean {
     if (leader !== this.#unreached) {

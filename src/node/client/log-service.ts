@@ -8,8 +8,8 @@ export type { CallOptions, ProposeOptions };
 export interface OutOfLineOptions extends ProposeOptions {
   /**
    * Data of 1 byte to 17 MiB that the scribes store with the command, and that the state machine never sees. Named logs
-   * use this for large records. If the cluster runs a state machine of your own instead, the call rejects with
-   * BAD_OPTION. If you wrap a `LogService`, pass this option on.
+   * use this for large records. With a state machine of your own, a call with this option rejects with BAD_OPTION. If
+   * you wrap a `LogService`, pass this option on.
    */
   readonly outOfLineValue?: Uint8Array;
 }
@@ -38,8 +38,8 @@ export interface LogService {
   /**
    * Appends one command of at most 1 MiB. Resolves when a quorum of scribes has fsynced it and the state machine has
    * applied it. Commands that are proposed in one tick with equal options are sent together, which is much faster.
-   * The results of commands that are sent together may total 8 MiB. The leader may put the commands of several callers
-   * into one batch of the log, whose results may total 16 MiB.
+   * Their results may total at most 8 MiB. The results of one batch of the log, which may hold the commands of several
+   * callers, may total at most 16 MiB.
    * @example const { index, result } = await client.propose(Buffer.from('add 5'), { deadlineMillis: 2000 });
    * @throws COMMAND_FAILED with the state machine's message, and its `code` as `cause.code`; TOO_LARGE, with outcome
    * `executed` if only the result was dropped; MEMORY_FULL, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED,
@@ -74,7 +74,7 @@ export interface LogService {
    * Fetches large records for named logs. A worker answers a query for such records with a read token, which names
    * ranges of data blobs. This method reads those ranges straight from the scribes, or through a worker if no scribe
    * can be reached. It resolves with the checked bytes of each range, as views of one buffer. If you wrap a
-   * `LogService`, pass this method on. Without it, all records travel through a worker.
+   * `LogService`, forward this method too, or else all records travel through a worker.
    * @throws UNREACHABLE if the worker cannot reach a scribe either; FORBIDDEN if the read token has expired;
    * RANGE_GONE, CORRUPT, IO_ERROR, OVERLOADED or CONNECTION_LOST if no scribe delivers all ranges; BAD_FRAME if the
    * bytes are not a read token; DEADLINE_BEFORE_SEND, BAD_OPTION, CLOSED.

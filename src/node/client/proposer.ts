@@ -1,7 +1,7 @@
 /**
  * Turns proposed commands into calls. A call (calls.ts) is one request to the cluster, with a deadline and an answer.
- * A `Client` has a `Proposer`, and so does a worker that a program calls directly. The owner of the proposer supplies
- * the function that sends a call.
+ * Each `Client` has a `Proposer`. So has each worker, for the commands that are proposed on it without a client. The
+ * owner of the proposer supplies the function that sends a call.
  *
  * Commands that are proposed one by one in the same tick are joined into one call. Each call gets a number in a session
  * (session.ts), so that it can be sent again after a lost answer without being applied twice (C01).
@@ -39,7 +39,7 @@ type Send = (call: Call<Proposed>, commands: EncodedCommands) => void;
  * What a proposer sends:
  * - `command`: ordinary commands, numbered in a session.
  * - `synthetic`: a benchmark's load, which needs no session.
- * - `unnumbered`: commands that are passed to a proposer in another thread, whose `proposeFor` numbers them.
+ * - `unnumbered`: commands for a second proposer in another thread, which numbers them (see `proposeFor`).
  */
 type Kind = 'command' | 'synthetic' | 'unnumbered';
 
@@ -54,9 +54,9 @@ const NO_COMMAND: readonly Uint8Array[] = [new Uint8Array(0)];
 /** A client that was idle for this long opens a new session, as the workers may have forgotten the old one. */
 const MAX_IDLE_MILLIS = 600_000;
 /**
- * A new session is opened when `Session.span`, the number of calls since the oldest unanswered call, reaches this
- * value. The workers must remember the answer to each of those calls, so they refuse a session whose span is too large.
- * This value is below their limit.
+ * A new session is opened when `Session.span` reaches this value. The span is the number of calls since the oldest
+ * unanswered call. The workers must remember the answers to all those calls, so they limit a session's span. This value
+ * is below that limit.
  */
 const RENEW_AT_SPAN = 150_000;
 /** The shortest deadline of the call that opens a session. */
@@ -203,7 +203,7 @@ export class Proposer {
       opening.evenIfFull = true;
       this.#opening = opening;
       for (const { call } of this.#waiting) call.waitFor(opening);
-      // A session whose id is 0 asks the workers to open a session. The log index of this entry becomes the real id.
+      // The session id 0 asks the workers to open a session. The log index of the opening entry becomes the real id.
       opening.assignNumber(new Session(0, key, 0));
       this.#send(opening, EncodedCommands.of(NO_COMMAND));
     });
@@ -240,8 +240,8 @@ export class Proposer {
 }
 
 /**
- * Returns `proposed`, or throws SESSION_EXPIRED if the answer says so. `proposeFor` does not leave this check to the
- * other thread, because the thread that owns the session must learn of the expiry in order to open a new session.
+ * Returns `proposed`, or throws SESSION_EXPIRED if the answer says so. `proposeFor` must check this itself, although
+ * another thread decodes the results: this thread owns the session, and must learn of the expiry to open a new one.
  */
 function unlessExpired(proposed: Proposed): Proposed {
   firstIndexOf(proposed);
@@ -256,19 +256,19 @@ const isPassing = (error: unknown): boolean =>
   isScriptoriumError(error) &&
   ['DEADLINE_EXCEEDED', 'DEADLINE_BEFORE_SEND', 'NO_QUORUM', 'STATE_MACHINE_FAILED'].includes(error.code);
 
-/** Gives an error the outcome `not-executed`. It is for calls that were never sent, because no session opened. */
+/** Copies an error with the outcome `not-executed`, for a call that was never sent because no session was opened. */
 const notExecuted = (error: unknown): unknown =>
   isScriptoriumError(error) && error.outcome !== 'not-executed'
     ? new ScriptoriumError(error.code, error.message, { cause: error, outcome: 'not-executed' })
     : error;
 
-/** Settles one command's promise. To reject the promise, pass a rejected promise. This saves storing `reject`. */
+/** Settles one command's promise. Passing a rejected promise rejects it, so no `reject` function has to be stored. */
 type Resolve = (applied: Applied | Promise<never>) => void;
 
 let newest: Resolve;
 /**
- * The executor that all commands' promises share. It stores the new promise's `resolve` in `newest`. Creating a closure
- * for each command would cost as much as creating the promise.
+ * The function that is passed to `new Promise` for every command. It stores the promise's `resolve` in `newest`. A new
+ * closure for each command would cost as much as the promise itself.
  */
 const keep = (resolve: Resolve): void => {
   newest = resolve;
@@ -304,8 +304,8 @@ class SharedCall {
       resolve(results.failed ? Promise.reject(failureOf(result)) : { index: firstIndex + this.#answered, result });
       this.#answered++;
     }
-    // Empty the array. If V8 has moved the array to the old generation, minor garbage collections treat it as live even
-    // when it is unreachable, and so could not free the promises that it refers to.
+    // Empty the array, so that minor garbage collections can free the promises. Once V8 has moved an array to the old
+    // generation, minor collections keep all that the array refers to, even if the array is unreachable.
     this.#callers.length = 0;
   }
 

@@ -31,8 +31,8 @@ export const asBatchResult = (proposed: Proposed, count: number): AppliedBatch =
 });
 
 /**
- * Like `asBatchResult`, but decodes the results only when they are first read. It is used for commands that are
- * proposed already encoded. For those, creating an object per result would cost more than the rest of the call.
+ * Like `asBatchResult`, but decodes the results only when they are first read. `proposeEncoded` uses this, because
+ * creating an object for each result would cost more than all its other work.
  */
 export function asLazyResult(proposed: Proposed, count: number): AppliedBatch {
   let results: AppliedBatch['results'] | undefined;

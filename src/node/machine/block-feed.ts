@@ -1,7 +1,7 @@
 /**
- * Streams the blocks of a snapshot from the worker's thread to the state machine's thread, which restores it. A state
- * machine's `restore` is synchronous, so its thread cannot await the next block. Instead, that thread blocks until a
- * counter in shared memory changes.
+ * Streams the blocks of a snapshot from the worker's thread to the state machine's thread, which restores the snapshot.
+ * A state machine's `restore` is synchronous, so its thread cannot await the next block. Instead, that thread sleeps in
+ * `Atomics.wait` until a counter in shared memory shows that a block was sent.
  */
 import { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 

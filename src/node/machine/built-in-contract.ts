@@ -3,9 +3,9 @@
  * of commands are stored. A state machine gets commands with such values only if its service stores data blobs, and
  * only a built-in service can do that (see ../worker/built-in-service.ts).
  *
- * Do not rename `body`, `pack` or `packOpened`. Logs, snapshots and archives contain bundles that use these names, and
- * a worker must still be able to run those bundles. "Body" is the former word for an out-of-line value, and "pack" is
- * the former word for a data blob. test/node/machine/stored-bundle.test.ts runs such a bundle.
+ * Do not rename `body` (an out-of-line value), `pack` (a data blob) or `packOpened`. Logs, snapshots and archives
+ * contain bundles that use these former names, and a worker must still be able to run those bundles.
+ * test/node/machine/stored-bundle.test.ts checks this.
  */
 import type { DataBlobRange } from '../../core/types.ts';
 import type { EntryContext, StateMachine } from './contract.ts';
@@ -21,9 +21,9 @@ interface OutOfLinePlace {
 /** A log entry whose command may have an out-of-line value. */
 export interface BuiltInEntryContext extends EntryContext {
   /**
-   * The location of the command's out-of-line value, if it has one. The value is in the data blob that `packOpened`
-   * announced last, and a quorum of scribes has stored it. A service reads the value with `DataBlobStore.read`, or lets
-   * a client read it with `DataBlobStore.readTokenFor`.
+   * The location of the command's out-of-line value, if it has one. A quorum of scribes has stored the value. It lies
+   * in the data blob that was last passed to `BuiltInStateMachine.packOpened`. A service reads the value with
+   * `DataBlobStore.read`, or lets a client read it with `DataBlobStore.readTokenFor`.
    */
   readonly body?: OutOfLinePlace | undefined;
 }
@@ -35,8 +35,8 @@ export interface BuiltInStateMachine extends StateMachine {
    * Announces the open data blob, which receives the out-of-line values of all commands until the next call of this
    * method. The id 0 means that no data blob is open. This method must not throw.
    *
-   * The state machine must keep the id in its state, and must always list the open data blob among those that it needs,
-   * even while it needs none of the values in it. Otherwise the scribes could delete that data blob.
+   * The state machine must keep the id in its state. It must list the open data blob as needed, even while it needs
+   * none of the values in that blob. Otherwise the scribes could delete the blob.
    */
   packOpened?(dataBlob: number, context: EntryContext): void;
 }

@@ -76,9 +76,10 @@ async function bundleSource(entry: string, onPath?: (path: string) => void): Pro
     const importsProcess = imports.some(({ specifier }) => PROCESS_MODULE.test(specifier));
     const joined = importsProcess ? await joinFiles(esbuild, entry, [PROCESS_AS_GLOBAL, ...plugins]) : built;
     // esbuild keeps some line breaks and comments of the source, so reformatting the source would change the hash. To
-    // prevent that, the text is printed twice more: first without white space (`dense`), and then in a uniform layout.
-    // The first print also marks each use of a global such as `process`, so that `checkHostAccess` can find those uses.
-    // The second print removes the marks.
+    // prevent that, esbuild reprints the text twice:
+    // 1. Without white space (`dense`). This print also marks each use of a global such as `process`, so that
+    //    `checkHostAccess` can find those uses.
+    // 2. In a uniform layout, and without the marks.
     //
     // Byte-level machines are not reprinted, because their hashes would then differ from those that existing logs have
     // recorded. Moving to another hash takes a code upgrade, which a machine without snapshots cannot have.
@@ -87,8 +88,8 @@ async function bundleSource(entry: string, onPath?: (path: string) => void): Pro
       define: MARK_HOST_GLOBALS,
     });
     checkHostAccess(dense, imports, directory);
-    // The second print is needed because the dense text can break `assert`. In Node.js 24, a failing `assert` parses
-    // its own source line, and throws a SyntaxError if that line begins inside a template literal.
+    // The dense text cannot serve as the bundle, because it can break `assert`. In Node.js 24, a failing `assert`
+    // parses its own source line, and throws a SyntaxError if that line begins inside a template literal.
     const { code, map } = await printAgain(esbuild, dense.code, dense.map, unmarkHostGlobals(dense.code));
     const text = runtime.seal(code);
     return { hash: hashOf(text), text, map, packages: [...packages.values()] };
@@ -168,8 +169,8 @@ const SETTINGS = {
 } as const satisfies Esbuild.BuildOptions;
 
 /**
- * Returns a plugin that keeps scriptorium itself and native packages out of the bundle. Each is replaced by a `require`
- * call, which for a native package includes the version. The native packages are added to `packages`.
+ * Returns a plugin that keeps scriptorium itself and native packages out of the bundle, by replacing their imports with
+ * `require` calls. A native package is required as `name@version`, and is added to `packages`.
  */
 function externals(directory: string, packages: Map<string, NativePackage>): Esbuild.Plugin {
   const natives = new Map<string, ReturnType<typeof nativePackageAt>>();

@@ -49,9 +49,10 @@ export type Program = Bundle | { readonly module: string };
 /**
  * A part of scriptorium on which the results of state machines depend, such as the runtime of typed machines.
  *
- * Bundles do not include scriptorium itself, so a change to such a runtime would not change a bundle's hash. The
- * runtime therefore "seals" each bundle: it adds its own version to the bundle's text. Other libraries need no seal,
- * because bundles include them. An entry point such as `scriptorium/machine` exports its runtime as `MACHINE_RUNTIME`.
+ * Bundles include other libraries, but not scriptorium itself, so a change to such a runtime would not change a
+ * bundle's hash. The runtime therefore "seals" each bundle: it adds the runtime's version to the bundle's text.
+ *
+ * An entry point such as `scriptorium/machine` exports its runtime as `MACHINE_RUNTIME`.
  */
 export interface MachineRuntime {
   /** Whether the bundle `text` really runs on this runtime, rather than merely importing the runtime's entry point. */
@@ -59,13 +60,13 @@ export interface MachineRuntime {
   /** Returns the text with the runtime's version added, so that the bundle's hash covers that version. */
   seal(text: string): string;
   /**
-   * Takes the text of a sealed bundle, and returns it as each earlier, still supported version of the runtime would
-   * have sealed it. With the hashes of these texts, a worker recognizes its own source code under an older seal.
+   * Returns the text `sealed` as each earlier, still supported version of the runtime would have sealed it. A worker
+   * hashes these texts to recognize code that differs from its own only in the seal.
    */
   earlierSeals(sealed: string): string[];
   /** Calls `evaluate`, which runs a bundle's top level. Rejects if an unsupported version has sealed the bundle. */
   load<Module>(text: string, evaluate: () => Promise<Module>): Promise<Module>;
-  /** A query that throws if the code cannot work with the state. A deploy pauses writes and runs it on a copy. */
+  /** A query that throws if the code cannot work with the state. A deploy runs it on a copy of the newest state. */
   readonly dryRunQuery: Uint8Array;
   /**
    * Returns probes for the dry run of a deploy. A probe is a query that runs one handler without changing the state.
@@ -114,8 +115,8 @@ export const hashOf = (text: string): string => createHash('sha256').update(text
  */
 export function withSettings({ settings: _, ...code }: Omit<Bundle, 'hash'>, settings: string | undefined): Bundle {
   if (settings === undefined) return { ...code, hash: hashOf(code.text) };
-  // Different inputs never give the same string to hash. JSON contains no zero byte, so the separator is unambiguous.
-  // And the string cannot be the text of a bundle without settings: no valid module begins with JSON and a zero byte.
+  // Different bundles never yield the same string here. JSON contains no zero byte, so the separator is unambiguous.
+  // Nor can the string equal the text of a bundle without settings: no valid module begins with JSON and a zero byte.
   return { ...code, settings, hash: hashOf(`${settings}\0${code.text}`) };
 }
 

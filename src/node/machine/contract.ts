@@ -37,9 +37,10 @@ export interface StateMachine {
   readonly name?: string;
   /**
    * Applies one committed command and returns its result, if any. The command's bytes are valid only during the call.
-   * A thrown error becomes the result (R33), so errors must be deterministic too. A result is limited to 4 MiB, and all
-   * results of one log batch are limited to 16 MiB in total. A result beyond that total is discarded, and the client
-   * gets TOO_LARGE with outcome `executed`.
+   * A thrown error becomes the result (R33), so errors must be deterministic too.
+   *
+   * A result is limited to 4 MiB. The results of one log batch are limited to 16 MiB in total. If a result would exceed
+   * that total, it is discarded, and the client gets TOO_LARGE with outcome `executed`.
    */
   apply(command: Uint8Array, context: EntryContext): Uint8Array | undefined;
   /**
@@ -69,9 +70,11 @@ export interface StateMachine {
    */
   digest?(): string;
   /**
-   * Returns the part of a result that workers compare with each other. By default they compare the whole result. This
-   * is needed only for results that quote the message of a built-in error, whose wording differs between versions of
-   * Node.js. For a thrown error, workers compare only the `code`. This method must not throw.
+   * Returns the part of a result that workers compare with each other. Without this method, they compare the whole
+   * result. You need the method only if results quote the message of a built-in error, because such messages differ
+   * between versions of Node.js. It must not throw.
+   *
+   * If `apply` throws an error, workers compare only the error's `code`.
    */
   comparable?(result: Uint8Array, command: Uint8Array): Uint8Array;
   /**
@@ -80,17 +83,20 @@ export interface StateMachine {
    */
   readonly requiredServices?: readonly string[];
   /**
-   * Returns information for the services in `requiredServices`, keyed by service name, such as the next deadline or the
-   * keys that have changed since the last call. Called after each group of applied entries, and before a service
-   * starts. The timing of these calls differs between workers, so the results of commands must not depend on it. Keep
-   * the report small, because it is copied to the main thread by structured cloning.
+   * Returns information for the services in `requiredServices`, keyed by service name. Examples are the next deadline,
+   * or the keys that have changed since the last call. Keep the report small, because it is copied to the main thread
+   * by structured cloning.
+   *
+   * Called after each group of applied entries, and before a service starts. These moments differ between workers, so
+   * the results of commands must not depend on when this method was called.
    */
   report?(): Readonly<Record<string, unknown>>;
   /**
    * Called when the cluster was restored from a backup or recovered from surviving disks, before any command of the new
-   * cluster. The newest entries of the old cluster may be lost, and clients may still have ids that those entries
-   * created. To avoid handing out such an id again, derive new ids from `context.index`, which is an index that the old
-   * cluster never used. This method must not throw.
+   * cluster. This method must not throw.
+   *
+   * The newest entries of the old cluster may be lost, but clients may still hold ids that those entries created. To
+   * avoid handing out such an id again, derive new ids from `context.index`: the old cluster never used that index.
    */
   clusterRestored?(mark: RestoreMark, context: EntryContext): void;
   /** Called instead of `apply` for a command that an operator skips with `scriptorium skip`. It must not throw. */

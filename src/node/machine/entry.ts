@@ -18,8 +18,8 @@ export class Entry implements BuiltInEntryContext {
   #stream = 0;
 
   constructor(index: number, term: number, timestampMillis: number, outOfLineValue?: DataBlobRange) {
-    // `body` is the former word for an out-of-line value, and `pack` for a data blob. The names must stay, because
-    // bundles that are already stored in logs and archives use them (see built-in-contract.ts).
+    // `body` means an out-of-line value, and `pack` means a data blob. These old names must stay, because the bundles
+    // that are stored in logs and archives use them (see built-in-contract.ts).
     this.body = outOfLineValue && {
       pack: outOfLineValue.dataBlob,
       offset: outOfLineValue.offset,

@@ -18,8 +18,8 @@ const FIRST_SECTION = 4;
 const NONE = -1;
 
 /**
- * Encodes batches as a task. The commands are copied into a new buffer, because a transfer would take the log's own
- * buffers away from it. The new buffer is never reused, so a command cannot change while a state machine holds it.
+ * Encodes batches as a task. The commands are copied into a new buffer, because transferring the log's own buffers
+ * would detach them. The new buffer is never reused, so a command cannot change while a state machine holds it.
  */
 export function flattenApply(run: number, batches: readonly MachineBatch[]): FlatTask {
   let size = 0;
@@ -43,8 +43,8 @@ export function flattenApply(run: number, batches: readonly MachineBatch[]): Fla
 }
 
 /**
- * Encodes queries as a task. They are copied into one buffer, because a query may be a view of a much larger buffer,
- * all of which structured cloning would copy.
+ * Encodes queries as a task. They are copied into one new buffer. A query may be a view of a much larger buffer, and
+ * structured cloning would copy that whole buffer.
  */
 export function flattenRead({ run, minimumIndex, queries }: ReadTask): FlatTask {
   let size = 0;

@@ -71,7 +71,7 @@ export interface MachineOptions {
    */
   readonly module: URL;
   /**
-   * The name of a built-in state machine, which also has a `version`. Other machines declare a `name` in their code.
+   * The name of a built-in state machine. Other machines declare a `name` in their code.
    * @internal
    */
   readonly name?: string;
@@ -111,11 +111,11 @@ export interface MachineHostOptions extends MachineOptions, Pick<MachineThreadOp
    * The worker's cache of code, shared by all its hosts. If it is absent, `module` is bundled from its current files.
    */
   readonly library?: CodeLibrary;
-  /** Names of the worker's services. A machine that requires another service is refused. Omit to skip that check. */
+  /** Names of the worker's services. A machine that requires an unlisted service is refused. Omit for no check. */
   readonly services?: readonly string[];
   /**
-   * Set for the dry run of a code upgrade that rebuilds the state by replaying the log. The host then applies the
-   * entries with the upgrade's new code in place of its old code, although the upgrade is not in the log yet.
+   * A code upgrade that is not in the log yet, for a dry run that replays the log. Wherever the log names the upgrade's
+   * old code, the host runs the upgrade's new code as a "stand-in".
    */
   readonly standIn?: StandIn | undefined;
   /** Called with a sample of the errors that the state machine's `apply` and `read` throw, for logging. */
@@ -164,13 +164,13 @@ export class MachineHost {
   observer: { applied(reports: Reports): void; changed(): void } | null = null;
   /** Called with the state hashes that were computed during a call of `apply`, before that call resolves. */
   onStateHashes: ((stateHashes: readonly StateHash[]) => void) | null = null;
-  /** The leader's major version of Node.js, as recorded in the restored snapshot; 0 if the snapshot records none. */
+  /** The leader's major version of Node.js at the time of the restored snapshot; 0 if the snapshot does not say. */
   restoredNodeMajor = 0;
   /** Tracks which code the log prescribes. Null until the thread has loaded the module. */
   #code: RunningCode | null = null;
   /**
-   * The code that the thread has loaded. Usually this equals the getter `code`, which is the code that the log names.
-   * The two differ while an upgrade rebuilds the state by replaying old entries with its new code (`StandIn`).
+   * The code that the thread has loaded. Usually this is the code that the log names, which the getter `code` returns.
+   * The two differ while old entries are replayed with newer code (see `upgradeCode`).
    */
   #loaded: MachineCode;
   /** The last log index that was sent to the thread. The thread may not have applied it yet. */
@@ -243,7 +243,7 @@ export class MachineHost {
     return this.#digests;
   }
 
-  /** The code that applies entries now. */
+  /** The code that the log names for the current entries. Until the log names any code, the worker's own code. */
   get code(): MachineCode {
     return this.#runningCode.now;
   }
@@ -340,9 +340,9 @@ export class MachineHost {
 
   /**
    * Restores a new state machine from a snapshot of the state after the log entry `index`. Must be the first call after
-   * `start`; `apply` then continues with the next entry. `blocks` are read as fast as the state machine consumes them,
-   * and their buffers may be transferred to its thread. If `blocks` throws, this rejects with the same error. If the
-   * state machine throws, this rejects with STATE_MACHINE_FAILED. In both cases the thread is ended.
+   * `start`; `apply` then continues with the next entry. If the restore fails, the thread is ended.
+   * @param blocks - Read as fast as the state machine consumes them. Their buffers may be transferred to its thread.
+   * @throws The error that `blocks` throws, or STATE_MACHINE_FAILED if the state machine throws.
    */
   async restore(index: number, blocks: AsyncIterable<Uint8Array>): Promise<void> {
     assert(this.#sentIndex === 0, 'only a new state machine is restored');
@@ -371,15 +371,15 @@ export class MachineHost {
 
   /**
    * Carries out the code upgrade in the log entry `index`: loads the new code, and passes the current state to it. Does
-   * nothing if the upgrade is outdated, which means that another upgrade has already replaced `command.from`. `apply`
-   * must not be called until this call has ended, but `read` may.
+   * nothing if another upgrade has already replaced the old code, `command.from`. `apply` must not be called until this
+   * call has ended, but `read` may.
    *
-   * An upgrade with `replays` does not pass the state on. Instead, a new host must rebuild the state by replaying the
-   * log with the new code. So this call records the upgrade in `library.standIns`, which outlives this host, and
-   * rejects. When the new host reaches an earlier entry that names the old code, it finds that record, and loads the
-   * new code as a "stand-in" for the old code.
-   * @param position - The log index at which the loaded code will start to run. Only an upgrade that comes after this
-   * index can supply a stand-in for `command.to`. Before restoring a snapshot, pass the index of that snapshot.
+   * If `command.replays` is set, the new code must rebuild the state from the log instead:
+   * 1. This call records the upgrade in `library.standIns`, which outlives this host, and rejects.
+   * 2. The worker starts a new host, which replays the log.
+   * 3. Where an earlier entry names the old code, the new host finds the record, and loads the new code as a stand-in.
+   * @param position - The log index at which the loaded code will start to run. Recorded upgrades count only if they
+   * come after this index. Before restoring a snapshot, pass the index of that snapshot.
    * @throws CODE_MISSING if the code cannot be found or loaded here, or the log is for another state machine.
    * STATE_MACHINE_FAILED if the upgrade requires a replay, or if passing the state on fails, which ends the thread.
    */
@@ -420,8 +420,8 @@ export class MachineHost {
   }
 
   /**
-   * Requests a report for `observer.applied` without applying an entry. Errors are ignored, because the `onCrash`
-   * listeners already learn of a crash.
+   * Makes the state machine produce a report for `observer.applied`, without applying an entry. Errors are ignored,
+   * because the `onCrash` listeners already learn of a crash.
    */
   requestReport(): void {
     if (this.#pending.some(({ task }) => task.kind === 'report')) return;
@@ -526,8 +526,8 @@ export class MachineHost {
     if (position < 0) return; // the host was closed
     const { task, resolve } = (position === 0 ? this.#pending.shift() : this.#pending.splice(position, 1)[0]) as Run;
     this.#progress();
-    // Deliver the report synchronously. If it went through the promise, the observer could get the next reply's report
-    // first, and this older report last.
+    // Pass a requested report to the observer here, and not through the task's promise. A promise callback runs later,
+    // so the report of the next `apply` could overtake this older report.
     if (task.kind === 'report' && 'outcome' in reply) this.observer?.applied(reply.outcome as Reports);
     if (!Array.isArray(reply)) resolve(reply.outcome);
     else if (task.kind === 'apply') resolve(this.#applied(task.lastIndex, reply));

@@ -98,8 +98,8 @@ export class MachineThread {
   }
 
   /**
-   * If the stopped thread held a copy of the state, returns the freed memory to the operating system. If the allocator
-   * kept that memory, it would be measured as native memory of the live state, so the state would be counted twice.
+   * If the stopped thread held a copy of the state, returns the freed memory to the operating system. Memory that
+   * stayed with the allocator would be measured as part of the live state, so the state would be counted twice.
    */
   async #forgetCopy(): Promise<void> {
     if (copies.has(this)) await releaseFreedMemory();
@@ -107,8 +107,8 @@ export class MachineThread {
   }
 
   /**
-   * Adds listeners that save in `#cause` why a thread died. They must run before the pool's own listeners, because the
-   * pool then emits 'workerDestroy', and the handler of that event already reads `#cause`.
+   * Adds listeners that save in `#cause` why a thread died. They are prepended because the pool's own listeners emit
+   * 'workerDestroy', and `#cause` must be set by then.
    */
   #watch(): void {
     for (const thread of this.#pool.threads) {

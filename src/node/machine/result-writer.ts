@@ -1,8 +1,10 @@
 /**
  * Collects the results of commands and queries in one buffer, in the format of wire/results.ts. It runs in the state
  * machine's thread. A return value of the wrong type or size is recorded as an error (M11). Each result is copied
- * immediately, so the state machine may reuse the result's buffer. The error texts in this file become replicated
- * results, so they must not change.
+ * immediately, so the state machine may reuse the result's buffer.
+ *
+ * Do not change the error texts in this file. They become results of commands, and every worker must compute the same
+ * results, whichever version it runs.
  */
 import { types } from 'node:util';
 import { MAX_RESULT_BYTES } from '../../core/limits.ts';
@@ -58,7 +60,7 @@ export class ResultWriter {
     return this.#bytes;
   }
 
-  /** Records the saved results for a duplicate: a call of `count` commands that was sent again after it took effect. */
+  /** Records the answer to a duplicate call of `count` commands: the results that were saved when it took effect. */
   repeat({ firstIndex, results }: KeptAnswer, count: number): void {
     const index = Buffer.alloc(INDEX_BYTES);
     index.writeBigUInt64LE(BigInt(firstIndex));

@@ -2,9 +2,11 @@
  * Calls the state machine for the tasks that its thread receives (see thread.ts): applies committed entries in order,
  * answers queries, and takes and restores snapshots.
  *
- * The runner adds its own replicated state to that of the state machine. The session table ensures that a call which a
- * client sends twice is applied only once. A running checksum of all results lets workers detect that they have
- * diverged. An error that a command throws becomes the result of that command (R33).
+ * An error that a command throws becomes the result of that command (R33).
+ *
+ * Besides the state machine's state, the runner keeps replicated state of its own:
+ * - The table of client sessions, which ensures that a call is applied only once, even if the client sends it twice.
+ * - A running checksum of all results, with which workers detect that they have diverged.
  */
 
 import { crc32 } from 'node:zlib';
@@ -68,8 +70,8 @@ export class Runner {
   /** The leader's major version of Node.js, as last recorded in the log; 0 if none. It is stored in snapshots. */
   nodeMajor = 0;
   /**
-   * An upper bound on the index of the last applied command. The entry that ends a restore of the cluster counts as a
-   * command here. A reader that wants only commands after this index can start from a snapshot without missing any.
+   * No applied command has a higher index than this. A log reader that wants only later commands can therefore start
+   * from a snapshot of this state, and misses none. The entry that ends a restore of the cluster counts as a command.
    * Snapshots store this index only once `nodeMajor` is set.
    */
   lastCommandIndex = 0;
@@ -123,9 +125,11 @@ export class Runner {
   }
 
   /**
-   * Records the version of Node.js from a log entry. The first such entry also resets the checksum. Older releases of
-   * scriptorium logged no version, and computed the checksum differently. Without the reset, a worker that restored a
-   * snapshot of such a release would disagree with a worker that replayed the log.
+   * Records the major version of Node.js that a log entry names.
+   *
+   * The first such entry also resets the checksum, because the log before it may come from an older release of
+   * scriptorium, which computed the checksum differently. Without the reset, a worker that restored a snapshot of that
+   * release would disagree with a worker that replayed the log.
    */
   #recordNodeVersion(nodeMajor: number): void {
     if (this.nodeMajor === 0) {
@@ -273,8 +277,10 @@ export class Runner {
   }
 
   /**
-   * Decides whether to apply a call. A header with session 0 does not begin a call, but asks to open a session. The
-   * new session's id is `index`, the index of that entry. The verdict returns the id to the client as `firstIndex`.
+   * Decides whether to apply the call that begins at the entry `index`.
+   *
+   * A header with session 0 is not a call, but a request to open a session. The new session gets `index` as its id. The
+   * verdict is then a ready-made answer, whose `firstIndex` tells the client that id.
    */
   #begin(header: SessionHeader, index: number): Verdict {
     if (header.session > 0) return this.#sessions.begin(header);

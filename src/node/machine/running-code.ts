@@ -70,8 +70,8 @@ export class RunningCode {
       // Only the first naming command counts. A new leader may write a second one.
       if (this.isNamed) return false;
       this.#checkName(to);
-      // If `to.hash` is ANY_HASH, a placeholder, the command gives only a name, and there is nothing to carry out. With
-      // a real hash, the command also selects the code, like any upgrade.
+      // If `to.hash` is the placeholder ANY_HASH, the command gives only a name, and there is nothing to carry out.
+      // With a real hash, the command also selects the code, like any upgrade.
       this.#isNamed = to.hash === ANY_HASH;
       return !this.#isNamed;
     }
@@ -94,7 +94,8 @@ export class RunningCode {
     // If both are bundles, `MachineHost` compares their names later, once it has loaded the logged bundle.
     if (isOwnBundled && isLoggedBundled) return;
     if (!isLoggedBundled && logged.file === name) return;
-    // A snapshot from an earlier release may have a file name and no hash. Any bundled machine may continue from it.
+    // Restoring a snapshot also makes a naming command. For a snapshot from an earlier release, that command may have a
+    // file name and no hash. Any bundled machine may continue from such a snapshot.
     if (isOwnBundled && logged.hash === ANY_HASH && MODULE_FILE.test(logged.file)) return;
     throw logIsForOtherMachine(logged.file, name);
   }

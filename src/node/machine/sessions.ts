@@ -1,9 +1,10 @@
 /**
- * The session table, which makes commands take effect exactly once. A client opens a session and numbers its calls. A
- * call consists of one or more commands, each in its own log entry. The table remembers the *answer* to each call that
- * has taken effect: where the call is in the log, and the *results* of its commands. If the client sends a call again,
- * the call is not applied a second time, and gets its first answer (C01). All workers have the same table, because only
- * log entries change it.
+ * The session table, which makes commands take effect exactly once. All workers have the same table, because only log
+ * entries change it.
+ *
+ * A client opens a session and numbers its calls. A call consists of one or more commands, each in its own log entry.
+ * For each call that has taken effect, the table remembers an *answer*: the call's place in the log, and the *results*
+ * of its commands. If the client sends a call again, it gets that answer, and the call is not applied again (C01).
  */
 
 import type { SessionHeader } from '../../wire/batch/session-header.ts';
@@ -17,8 +18,8 @@ export const MAX_SESSIONS = 65_536;
 /**
  * Maximum memory of the table. Beyond this limit or MAX_SESSIONS, the least recently used session is forgotten.
  *
- * The results of commands do not count, because their sizes may differ between versions of a state machine. If they
- * counted, two versions could forget different sessions while they apply the same log.
+ * The results of commands do not count towards this limit, because their sizes may differ between versions of a state
+ * machine. If results counted, two versions could forget different sessions while applying the same log.
  */
 const MAX_TABLE_BYTES = 64 * 1024 * 1024;
 /** The estimated memory of an answer without its results. */
@@ -63,8 +64,10 @@ interface Session {
 }
 
 /**
- * What to do with a call. `apply`: the call is new. A `KeptAnswer`: the call has taken effect before, so repeat this
- * answer. `expired`: refuse the call, because its session was forgotten, and it may or may not have taken effect.
+ * What to do with a call:
+ * - `apply`: the call is new.
+ * - a `KeptAnswer`: the call has taken effect before, so repeat this answer.
+ * - `expired`: refuse the call, because its session was forgotten. The call may or may not have taken effect.
  */
 export type Verdict = 'apply' | 'expired' | KeptAnswer;
 
@@ -113,8 +116,8 @@ export class Sessions {
     if (session === undefined) return;
     let kept: Uint8Array | null = null;
     if (end - start <= MAX_KEPT_ANSWER_BYTES) kept = this.#keep(results, start, end);
-    // The results are too large in total. But the commands of one call may come from different callers, so drop only
-    // the results that are too large on their own.
+    // Together, the results exceed the limit. Drop only those that exceed it on their own, because a client may have
+    // combined the commands of unrelated callers into this call.
     else if (count > 1)
       kept = this.#keep(withoutLargeResults(results.subarray(start, end), count, MAX_KEPT_ANSWER_BYTES));
     this.#add(session, sequence - session.base, { firstIndex, count, results: kept });

@@ -2,9 +2,10 @@
  * Encodes and decodes snapshots. A snapshot is a sequence of pieces, which are byte arrays, for example those that a
  * state machine's `snapshot` method yields.
  *
- * The format is a `u8` version, then each piece as a `u32` length (little-endian) and its bytes, then END in place of a
- * length. These bytes are cut into blocks of BLOCK_BYTES; the last block is shorter. Each block ends with a running
- * CRC32 of its own data and the data of all earlier blocks, so that missing, reordered and damaged blocks are noticed.
+ * The encoding has two layers:
+ * 1. The data is a `u8` version, then each piece as a `u32` length (little-endian) and its bytes, then the `u32` END.
+ * 2. The data is cut into blocks. Each block ends with a CRC32 of all data so far, so that missing, reordered and
+ *    damaged blocks are noticed. With its CRC32, a block has BLOCK_BYTES bytes. Only the last block may be shorter.
  */
 import { types } from 'node:util';
 import { crc32 } from 'node:zlib';
@@ -18,7 +19,10 @@ const MAX_PIECE_BYTES = 1024 * 1024 * 1024;
 const END = 0xffff_ffff;
 const NO_BYTES = new Uint8Array(0);
 
-/** Encodes pieces as blocks. Each piece is copied before the next is requested. Every block has its own buffer. */
+/**
+ * Encodes pieces as blocks. Each piece is copied before the next is requested, so `pieces` may reuse one buffer. Every
+ * block has its own buffer, so the caller may keep it.
+ */
 export function* encodeBlocks(pieces: Iterable<Uint8Array>): Generator<Uint8Array<ArrayBuffer>, void> {
   const writer = new BlockWriter();
   for (const part of encode(pieces)) {

@@ -23,8 +23,8 @@ export interface MachineBatch {
   /** The indexes of poison entries that an operator has told the cluster to skip. Their result is an error. */
   readonly skipped?: readonly number[] | undefined;
   /**
-   * Tells the state machine which data blob collects out-of-line values from now on. A batch that begins such a data
-   * blob has the blob's id here. A no-op has 0, because it closes the open data blob, if any.
+   * Tells the state machine which data blob collects out-of-line values from now on. If this batch begins such a data
+   * blob, this is the blob's id. For a no-op it is 0, meaning none, because a no-op closes any open data blob.
    */
   readonly opens?: number | undefined;
   /** Set if this batch marks the point at which a restore or a recovery made this cluster out of an older one. */
@@ -174,9 +174,10 @@ export type FlatResults = [
 ];
 
 /**
- * The thread's reply: the outcome of a task, or an `error` that the thread has thrown. After an error, the thread takes
- * no more tasks. `FlatResults` have no task number, because they always answer the oldest unanswered `ApplyTask`. If
- * the outcome contains a buffer that is to be transferred rather than copied, `moved` is that buffer.
+ * The thread's reply to a task. It has one of three forms:
+ * - `FlatResults`. They need no task number, because they always answer the oldest unanswered `ApplyTask`.
+ * - The `outcome` of task `run`. If set, `moved` is a buffer in the outcome that is transferred rather than copied.
+ * - An `error` that the thread has thrown. The thread then takes no more tasks.
  */
 export type Reply =
   | FlatResults
@@ -214,7 +215,7 @@ export type SnapshotOutcome = { readonly block: Uint8Array<ArrayBuffer> | null }
 
 /**
  * A query with which the worker verifies snapshots, by comparing the answers of the original and the restored state.
- * Many state machines answer an empty query with a summary of their state. Others throw an error, which the host does
- * not log. The host recognizes this query by its object identity.
+ * Many state machines answer an empty query with a summary of their state. Others throw an error. The host recognizes
+ * this query by its object identity, and does not log that error.
  */
 export const EMPTY_QUERY = new Uint8Array(0);

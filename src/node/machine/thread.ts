@@ -47,8 +47,8 @@ let crashLocation = new CrashLocation();
 let meter: MemoryMeter | null = null;
 let gauge = new MemoryGauge();
 /**
- * The snapshot in progress. The host asks for each block with a task of its own, and `firstRun` is the number of the
- * first such task. Applying an entry or loading code ends the snapshot, and resets this to null.
+ * The snapshot in progress, or null. The host sends a separate task for each block. `firstRun` is the number of the
+ * task that asked for the first block. Applying an entry or loading code ends the snapshot.
  */
 let snapshot: { readonly firstRun: number; readonly blocks: Generator<Uint8Array<ArrayBuffer>, void> } | null = null;
 
@@ -213,8 +213,8 @@ function* metered(blocks: Iterable<Uint8Array>): Generator<Uint8Array, void> {
 }
 
 /**
- * Lowers the CPU priority, which on Linux affects only this thread. It lowers the priority by a step instead of setting
- * a fixed value. If the process already ran below that value, setting it would raise the priority, which is forbidden.
+ * Lowers the CPU priority, which on Linux affects only this thread. The change is relative to the current priority.
+ * Setting a fixed priority would fail in a process that already runs at a lower one, because raising it is forbidden.
  */
 function lowerPriority(): void {
   const { PRIORITY_BELOW_NORMAL, PRIORITY_LOW } = constants.priority;

@@ -6,9 +6,11 @@ import { codeOfThrown, type ThrownCode } from '../../wire/thrown-error.ts';
 import { MAX_ERROR_CHARACTERS, textOf } from './result-writer.ts';
 
 /**
- * Finding the source location of an error is slow, so time is divided into spans of this length, and only one error of
- * each kind is recorded per span. The time is taken from the timestamps of the log's batches. The kind of an error
- * consists of its `name`, its `code`, and whether a command or a query threw it.
+ * Finding the source location of an error is slow, so only one error of each kind is recorded per span of time. This is
+ * the length of a span, measured by the timestamps of the log's batches.
+ *
+ * Two errors are of the same kind if they have the same `name` and `code`, and both come from commands or both from
+ * queries.
  */
 const SPAN_MILLIS = 60_000;
 /**

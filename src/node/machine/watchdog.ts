@@ -1,7 +1,7 @@
 /**
  * Detects a state machine that is stuck, for example in an endless loop (M03). The watchdog checks for progress twice
- * per deadline, and fires after two consecutive checks without progress. One check would not be enough, because a check
- * also finds no progress if the whole process was merely paused (P18).
+ * per deadline, and fires after two consecutive checks without progress. One check would not be enough, because the
+ * first check after a pause of the whole process (P18) may find no progress in a healthy state machine.
  */
 export class Watchdog {
   readonly #timer: NodeJS.Timeout;

@@ -23,7 +23,7 @@ import type { BlobService } from './blobs/service.ts';
  */
 const MAX_ANSWERS_BYTES = MAX_BLOCK_REQUESTS * SNAPSHOT_BLOCK_BYTES;
 
-/** The requests that concern the disk and the process. The part of a scribe that owns these answers them (host.ts). */
+/** The requests about the disk and the process. The scribe's host (host.ts) answers them, because it owns the disk. */
 export interface DiskRequests {
   usage(): Usage;
   measureDisk(): Promise<DiskTimes>;
@@ -58,8 +58,8 @@ export function openClientConnection(link: Link, backend: ScribeBackend, protoco
     new ScriptoriumError('OVERLOADED', `${outstanding} requests are unanswered on this link`);
   const isCrowded = (): boolean => link.outboxBytes > MAX_ANSWERS_BYTES;
   /**
-   * Starts `work`, or refuses the request if the link is overloaded. `work` must send the answer. If it rejects, its
-   * error is sent as the answer.
+   * Starts `work`, or refuses the request if the link is overloaded. `work` must send the answer. If `work` rejects,
+   * its error is sent as the answer.
    */
   const begin = (request: number, work: () => Promise<void>): void => {
     if (outstanding >= MAX_BLOCK_REQUESTS || isCrowded()) {

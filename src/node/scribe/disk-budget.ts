@@ -2,9 +2,8 @@
  * Tracks the free space of a scribe's disk. That space is in three places: in the file system, in segment files that
  * the journal keeps for reuse, and in a reserve file, which holds room for the snapshot that will free a full disk.
  *
- * A scribe has two parts: the host (host.ts) owns the disk, and the log (log.ts) stores entries on it. The budget
- * belongs to the host, because if a host had several logs, they would have to share it. The log uses the budget to
- * measure and to reserve space, and decides what to do about a shortage (retention/log-start.ts).
+ * The budget belongs to the scribe's host (host.ts), which owns the disk. The scribe's log (log.ts) uses the budget to
+ * measure and to reserve space. It is the log that decides what to do about a shortage (retention/log-start.ts).
  */
 
 import type { Clock } from '../../base/clock.ts';

@@ -24,7 +24,8 @@ export class DiskProber {
   }
 
   /**
-   * Removes the probe's folder, which a killed scribe may have left behind. The caller must hold the directory's lock.
+   * Removes the probe's folder, which a killed scribe may have left behind. The caller must hold the lock on the
+   * scribe's directory.
    */
   async clean(): Promise<void> {
     await rm(this.#folder, { recursive: true, force: true }).catch(() => {}); // the next probe tries again

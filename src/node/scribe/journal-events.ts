@@ -1,8 +1,8 @@
 /**
  * Distributes the events of a scribe's journal: records became durable, damage was found, the disk is full, or the
- * journal failed. A journal can hold several logs (sublogs), but has only one set of callbacks. It may call them before
- * any log is running, because its recovery can already find damage or a lack of space. So the callbacks belong to the
- * scribe's host (host.ts), which passes the events on to the logs:
+ * journal failed. A journal can hold several logs (sublogs), but has only one set of callbacks. The journal may report
+ * damage or a lack of space during its recovery, before any log is running. So the callbacks belong to the scribe's
+ * host (host.ts), which passes the events on to the logs:
  * - Damage is passed to the log that has the damaged entries.
  * - Durability and failure are passed to every log, because the records of all logs are written in one sequence.
  *

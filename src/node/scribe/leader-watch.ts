@@ -1,7 +1,10 @@
 /**
- * Reports two events on a scribe to the operator: a new leader, and a message that the scribe ignored because its term
- * was implausibly far ahead. The protocol core does no I/O and cannot report them itself. So this class inspects the
- * core after each message, and records any change in the scribe's event history and alarms.
+ * Reports two events on a scribe to the operator:
+ * - The scribe has a new leader.
+ * - The scribe has ignored a message whose term was implausibly far ahead of its own.
+ *
+ * The protocol core does no I/O and cannot report these events itself. So this class inspects the core after each
+ * message, and records any change in the scribe's event history and alarms.
  */
 
 import { FAULTY_PEER, NOTABLE_MILLIS } from '../../base/alarms/kinds.ts';
@@ -12,7 +15,7 @@ import type { ScribeMetrics } from './metrics.ts';
 export class LeaderWatch {
   readonly #metrics: ScribeMetrics;
   #leader: WorkerIdentity | null = null;
-  /** The last worker whose message was ignored because of its term, as of the previous call of `observe`. */
+  /** What `observe` last saw in `core.disbelieved`: the latest worker that sent an implausibly high term. */
   #disbelieved: WorkerIdentity | null = null;
 
   constructor(metrics: ScribeMetrics) {

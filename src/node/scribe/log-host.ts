@@ -2,9 +2,9 @@
  * The interfaces between the two parts of a scribe. The host (host.ts) owns the disk and the port. The log (log.ts)
  * runs the replication protocol on them. Neither file imports the other.
  *
- * The log uses the host through `LogHost`. It can write its own records and ask for space, but it cannot close the
- * journal, change the journal's settings, or receive the journal's events directly. The host calls the log through
- * `HostedLog`, to pass on those events and to lead the log through the stages of startup and shutdown.
+ * The log calls the host through `LogHost`. That interface lets the log write its own records and ask for space, but
+ * not close the journal, change its settings, or listen to its events. The host calls the log through `HostedLog`, to
+ * pass on the journal's events, and to take the log through the stages of startup and shutdown.
  */
 
 import type { Logger } from '../../base/log.ts';

@@ -1,7 +1,7 @@
 /**
- * Stores one log of a scribe in the journal. A journal can hold several logs (sublogs), each with its own number. Only
- * `JournalStore` uses that number: the log's driver, blob store and retention all reach the journal through this class.
- * The protocol's simulator has its own implementation of the interface `LogStore`, on a simulated disk.
+ * Stores one log of a scribe in the journal. A journal can hold several logs, called sublogs, each with its own number.
+ * `JournalStore` hides that number from the log's driver, blob store and retention, which all reach the journal through
+ * it. The interface `LogStore` has a second implementation in the protocol's simulator, on a simulated disk.
  */
 
 import type { BatchLocation, NativeLink } from '../../base/addon/addon.ts';
@@ -69,8 +69,8 @@ export type SharedJournal = Pick<
 >;
 
 /**
- * `LogSizes`, below, samples the size of the growing log, and calls each sample a mark. It sets the next mark when the
- * log has grown by a step. The step is the log's size divided by MARKS, but at least MIN_STEP_BYTES.
+ * `LogSizes`, below, takes samples of the growing log's size, called marks. Between two marks, the log grows by at
+ * least `Math.max(MIN_STEP_BYTES, logBytes / MARKS)`.
  */
 const MIN_STEP_BYTES = 4096;
 const MARKS = 1024;
@@ -240,9 +240,9 @@ export class JournalStore implements LogStore {
   }
 
   read({ from, to, maxBytes, stubsThrough = 0 }: ReadLog, done: (batches: readonly Batch[]) => void): void {
-    // The caller accepts bulk batches as stubs (without their content) up to the index `stubsThrough`, but needs later
-    // bulk batches in full. `readStubs` returns every bulk batch as a stub. So if it is used, cut its result off before
-    // the first bulk batch that follows `stubsThrough`.
+    // A stub is a bulk batch without its content. The caller accepts stubs only up to the index `stubsThrough`, but
+    // `readStubs` turns every bulk batch into a stub. So its result must end before the first bulk batch after that
+    // index.
     const firstBulk = (after: number): number => this.findBulk(after + 1, to)?.index ?? to + 1;
     const asStubs = from <= stubsThrough;
     const last = asStubs ? firstBulk(stubsThrough) - 1 : to;

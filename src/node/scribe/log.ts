@@ -80,7 +80,7 @@ export class ScribeLog implements HostedLog {
   readonly #dialled: Record<'scribes' | 'workers', Iterable<string>> = { scribes: [], workers: [] };
   /**
    * The newest verified snapshot at startup, or at the last call of `#snapshotsChanged`; undefined if there was none.
-   * It keeps a snapshot from being added twice to the event history (`metrics.history`).
+   * Remembered so that no snapshot is added twice to the event history (`metrics.history`).
    */
   #notedSnapshot: ObjectId | undefined;
 
@@ -244,9 +244,9 @@ export class ScribeLog implements HostedLog {
 
   /**
    * Sends a message of the core, with one exception. A joining scribe, which is not a voter yet, does not reply to
-   * appends until it has fetched the code and the data blobs that the log refers to. If it replied, the leader would
-   * take it to be up to date, and make it a voter. The scribes that it replaces could then be removed, and their copies
-   * of the blobs would be lost.
+   * appends until it has fetched the code and the data blobs that the log refers to. Otherwise the leader would take it
+   * to be up to date, and make it a voter. The old voters could then be removed, and their copies of those blobs would
+   * be lost.
    */
   #send(to: PeerKey, message: Message): boolean {
     const isHeldBack = message.kind === 'appendReply' && !this.#blobs.repair.hasCaughtUp && this.#isJoining();

@@ -4,10 +4,13 @@
  * - The host (host.ts) owns the resources: the journal, the free space (disk-budget.ts), the certificates and the port.
  * - The log (log.ts) owns the replicated state: term and vote, entries, links to peers, snapshots and other blobs.
  *
- * The second part, the log, uses most other files of the folder. driver.ts runs the protocol core (src/core/scribe),
- * which stores its state in the journal through log-store.ts. space-queue.ts protects the core from a full disk. blobs/
- * stores and repairs blobs, retention/ drops old entries and snapshots, and client-connection.ts answers requests. All
- * of this runs on one event loop.
+ * Most other files of the folder belong to the log. All of them run on one event loop:
+ * - driver.ts runs the protocol core (src/core/scribe).
+ * - log-store.ts stores the core's state in the journal.
+ * - space-queue.ts protects the core from a full disk.
+ * - blobs/ stores and repairs blobs.
+ * - retention/ drops old entries and snapshots.
+ * - client-connection.ts answers requests.
  *
  * A scribe starts by locking its directory and recovering the log, and only then opens its port. So it never answers a
  * peer before it knows its own vote. A start that fails leaves nothing open.

@@ -37,10 +37,9 @@ export interface ScribeNodeOptions extends ServerOptions {
    */
   readonly maxLeaseMillis?: number;
   /**
-   * The most bytes of log that this scribe keeps only because the archive does not have them yet. The scribe also keeps
-   * up to this many bytes of data blobs that the state no longer needs but the archive still lacks. Beyond either
-   * limit, or when the disk runs short, the scribe drops that data. The archive then has a gap, and continues from a
-   * snapshot.
+   * Limits what this scribe keeps only because the archive does not have it yet, in bytes. The limit applies separately
+   * to log entries and to data blobs. Beyond the limit, or when the disk runs short, the scribe drops that data. The
+   * archive then has a gap, and continues from a snapshot.
    * @defaultValue 16 GiB
    */
   readonly maxUnarchivedBytes?: number;

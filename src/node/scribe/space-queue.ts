@@ -6,7 +6,7 @@
  * smaller append might fit, and would leave a gap in the log.
  *
  * A write can still fail for lack of space, although its message passed the check. The record then waits in a queue,
- * which gives `SpaceQueue` its name, and is written before any later record.
+ * and is written before any later record.
  */
 
 import { assert } from '../../core/assert.ts';
@@ -15,8 +15,10 @@ import type { Message } from '../../core/messages.ts';
 import { type Batch, isLoad } from '../../core/types.ts';
 
 /**
- * What happens to a message. `whole`: the core gets it. `unstored`: it is an append whose entries do not fit, so the
- * core only learns that the leader is alive. `lost`: it is dropped.
+ * What happens to a message:
+ * - `whole`: the core gets the message.
+ * - `unstored`: the message is an append whose entries do not fit. The core only learns that the leader is alive.
+ * - `lost`: the message is dropped.
  */
 export type Verdict = 'whole' | 'unstored' | 'lost';
 
@@ -38,8 +40,10 @@ export interface FreeSpace {
  *
  * - The protocol's own entries, such as membership changes.
  * - Replay notes. The leader logs them automatically, and a refused note would block all later entries, including an
- *   operator's changes. The exception is a note with the state hash of an engine such as Redis: such notes grow with
- *   the state, and could use up the headroom.
+ *   operator's changes.
+ *
+ * A note with the state hash of an engine such as Redis may not use the headroom. Such notes grow with the state, and
+ * could use it up.
  */
 const isHousekeeping = ({ kind, note }: Batch): boolean =>
   !isLoad(kind) || (note !== undefined && note.kind !== 'engine');

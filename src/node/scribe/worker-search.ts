@@ -13,8 +13,8 @@ import { type KnownWorkers, MAX_KNOWN_WORKERS } from './known-workers.ts';
 
 const POLL_MILLIS = 1000;
 /**
- * A scribe that has moved starts to search after this many polls without a leader. If no worker at all is connected to
- * it, it starts after the first such poll.
+ * A scribe that has moved starts to search after this many polls that found no leader. If no worker at all is connected
+ * to the scribe, one poll is enough.
  */
 const POLLS_BEFORE_SEARCH = 5;
 

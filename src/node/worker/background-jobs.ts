@@ -28,7 +28,7 @@ export class BackgroundJobs {
   /** Null if this worker has neither a zone nor spares. */
   readonly scribeWatch: ScribeWatch | null;
   readonly guard: ReplayGuard;
-  /** Null if the worker runs an engine. The engine's host writes state hashes with `EngineStateHashes` instead. */
+  /** Null if the worker runs an engine, such as Redis. `EngineStateHashes` then writes the state hashes. */
   readonly stateHashWriter: StateHashWriter | null;
   readonly #jobs: { stop(): void }[];
   readonly #worker: RunningWorker;
@@ -78,8 +78,10 @@ export class BackgroundJobs {
   }
 
   /**
-   * Lets the services finish their work before a planned stop. Returns null if no service has a `flush` hook. A state
-   * hash is logged first, so that the archive gets a state hash that covers the last commands.
+   * Lets the services finish their work before a planned stop. Returns null if no service has a `flush` hook.
+   *
+   * The archive is written by one of these services. A state hash is logged before they flush, so that the archive
+   * gets a hash that covers the last commands.
    */
   flush(): Promise<unknown> | null {
     if (!this.services.canFlush) return null;

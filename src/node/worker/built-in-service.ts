@@ -1,10 +1,12 @@
 /**
  * The internal contract between the kernel (the worker itself) and the services that come with this package.
  *
- * Named logs keep their records in data blobs on the scribes. The archive copies the log, the snapshots and those data
- * blobs. Both need much more access to a worker than a user's service does. The package does not export these types,
- * because a mistake in using them can delete data, and because they change whenever the storage does. The kernel must
- * not import application code, so it only declares here what it offers. src/start-worker.ts passes the services in.
+ * Two such services need much more access to a worker than a user's service does. Named logs keep their records in data
+ * blobs on the scribes, and the archive copies the log, the snapshots and those data blobs. The kernel must not import
+ * application code, so it only declares here what it offers. src/start-worker.ts passes the services in.
+ *
+ * The package does not export these types, because a mistake in using them can delete data, and because they change
+ * whenever the storage does.
  *
  * The types extend the public types of service.ts. So every user's service is also a valid built-in service, and the
  * worker runs and supervises both kinds with the same code.
@@ -28,9 +30,9 @@ export type BuiltInServiceFactory = (worker: BuiltInContext) => BuiltInService;
  */
 export interface BuiltInService extends Service {
   /**
-   * Called with each batch that this worker learns is committed while the service runs. Clients' writes wait for this
-   * hook, so it must be quick. It must not call the worker, and must copy any bytes that it keeps. A batch of the kind
-   * `outOfLineValue` or `plan` may be a stub, which is the batch without its content.
+   * Called with each batch when this worker learns that it is committed, if the service is running then. Clients'
+   * writes wait for this hook, so it must be quick. The hook must not call the worker, and must copy any bytes that it
+   * keeps. A batch of the kind `outOfLineValue` or `plan` may be a stub, which is the batch without its content.
    */
   batchCommitted?(batch: Batch): void;
   /**
@@ -40,8 +42,9 @@ export interface BuiltInService extends Service {
   liveDataBlobs?(index: Index): Promise<LiveDataBlobs>;
   /**
    * Allows commands to have an out-of-line value. Without this policy, such commands are refused with BAD_OPTION. Only
-   * the service that has `liveDataBlobs` may set it. An out-of-line value stays on the scribes until the service calls
-   * `DataBlobStore.retain` with a catalog (a list of live data blobs) that no longer includes its data blob.
+   * the service that has `liveDataBlobs` may set it. An out-of-line value is stored in a data blob. It stays on the
+   * scribes until the service calls `DataBlobStore.retain` with a catalog (a list of live data blobs) that omits that
+   * data blob.
    */
   readonly outOfLineValues?: OutOfLinePolicy;
   /**
@@ -67,9 +70,10 @@ export interface BuiltInContext extends WorkerContext {
   setLoggedTimer(millis: number, callback: () => void): () => void;
   /**
    * Like `readApplied`, but for a query that two workers with equal states may answer differently, for example because
-   * they restored the state at different times. To verify a snapshot, the worker runs some recent queries again and
-   * compares the answers. A query that came through this method is left out of that check. The service must not let
-   * clients send such a query.
+   * they restored the state at different times.
+   *
+   * To verify a snapshot, the worker repeats some recent queries and compares the answers. Such a query could fail that
+   * check, so this method keeps it out of the check. The service must not let clients send such a query.
    */
   readHint(query: Uint8Array): Promise<Uint8Array>;
 
@@ -106,28 +110,28 @@ export interface BuiltInContext extends WorkerContext {
   openHistory(signal: AbortSignal): StoredHistory;
   /**
    * Opens the store of data blobs on the scribes. The service must close the store. Writes and deletions reject with
-   * BAD_OPTION unless the service has the hook `liveDataBlobs`. In this package, the service of named logs has that
-   * hook. Typed machines use the same service.
+   * BAD_OPTION unless the service has the hook `liveDataBlobs`.
    */
   openDataBlobs(): DataBlobStore;
   /**
    * Calls the hook `BuiltInService.liveDataBlobs` of the service that stores data blobs. Resolves with null if there is
    * no such service. Rejects with NO_LEADER while a service that may store data blobs is down.
    *
-   * Which services run depends on the state machine's code. So the worker must first run the code that is in force at
-   * `index`. To ensure that, this method waits until the entry `codeSince` is applied.
+   * The answer must come from the code that is in force at `index`, because the state machine's code decides which
+   * services run. So this method first waits until the worker has applied the entry `codeSince`.
    *
    * @param index Passed to the hook, which returns the data blobs that the state needs at this entry or later.
-   * @param codeSince An entry at which the same code is in force as at `index`, with no code upgrade between the two.
-   *   Default: `index`.
+   * @param codeSince Any entry such that no code upgrade lies between it and `index`. Default: `index`.
    */
   liveDataBlobs(index: Index, codeSince?: Index): Promise<LiveDataBlobs | null>;
   /** The archive that the cluster's configuration names, as a source of data blobs; null if there is no archive. */
   coldTier(): ColdTier | null;
   /**
-   * Sets the cold mark: records in the log that `archive` has all live data blobs with ids up to `through`. The scribes
-   * must keep all other data blobs. Only the archive's service calls this. Rejects with NOT_LEADER, with
-   * LEADERSHIP_LOST, or with CHANGE_REFUSED if the configuration names another archive or has tiering turned off.
+   * Sets the cold mark to `through`. This writes to the log that every live data blob with an id up to `through` is in
+   * `archive`. The scribes must keep the live data blobs with higher ids. Only the archive's service calls this.
+   *
+   * Rejects with NOT_LEADER or LEADERSHIP_LOST. Rejects with CHANGE_REFUSED if the configuration names another archive
+   * or has tiering turned off.
    */
   markCold(archive: ArchiveSetting, through: number): Promise<void>;
 }
@@ -178,9 +182,9 @@ export interface StoredHistory {
    */
   bundle(hash: string, signal: AbortSignal): Promise<{ readonly meta: Uint8Array; readonly bytes: Uint8Array } | null>;
   /**
-   * Returns the ids of the data blobs that the scribes hold. Of the data blobs that were stored before this call, the
-   * result includes all that the caller needs. Rejects with RANGE_GONE if that is not certain, because too many scribes
-   * may have deleted some of them.
+   * Returns the ids of the data blobs that the scribes hold. The result includes every data blob that the caller needs
+   * and that was stored before this call. Rejects with RANGE_GONE if too many scribes may have deleted such a data
+   * blob.
    *
    * @param keepsNeededBlobs Called with the catalog of each scribe, which tells what that scribe may have deleted. Must
    *   return true if, under that catalog, the scribe keeps every data blob that the caller needs.
@@ -191,9 +195,9 @@ export interface StoredHistory {
    * time.
    *
    * A scribe that missed the end of a data blob does not know that its copy is too short. If the other scribes have
-   * deleted the data blob as dead or cold, a read could return that short copy. With `verifiesEnd`, the read rejects
-   * unless so many scribes still have a copy that every quorum includes one of them. A quorum stored the complete data
-   * blob, so one of those copies is then complete.
+   * deleted the data blob as dead or cold, a read could return that short copy. `verifiesEnd` prevents this: the read
+   * then rejects unless the scribes that still have a copy overlap with every quorum. Some quorum stored the complete
+   * data blob, so the overlap ensures that one of the remaining copies is complete.
    */
   dataBlobReader(): Promise<(id: number, verifiesEnd?: boolean) => Promise<readonly Uint8Array[]>>;
   /** Lists the data blobs of each scribe of the cluster. Scribes that do not answer in time are left out. */
@@ -214,8 +218,8 @@ export interface DataBlobHolder {
   /** The status that the scribe has reported. */
   readonly status: ScribeStatus;
   /**
-   * The ids of the live data blobs according to the scribe's catalog, which may be outdated. The method `release`
-   * ignores all other ids.
+   * The ids of the live data blobs according to the scribe's catalog, which may be outdated. `release` has an effect
+   * only on these data blobs.
    */
   readonly live: ReadonlySet<number>;
   /** The scribe's copies by id. `size` is in bytes. `isWhole` is true if no damage or gap is known in the copy. */

@@ -23,9 +23,9 @@ import type { Members } from './members.ts';
 /**
  * Checks and makes the change. Rejects with CHANGE_REFUSED or NOT_LEADER.
  *
- * Before a scribe is removed, this waits until the scribe's data blobs have enough other copies. It does not wait if
- * the scribe is replaced by a new one, because the new scribe gets no vote until it has fetched all data blobs. Only
- * the cold data blobs are exempt, since the archive has them.
+ * Before a scribe is removed, this waits until the scribe's data blobs have enough other copies. Cold data blobs need
+ * no such copies, since the archive has them. There is no wait if the scribe is replaced by a new one, because the new
+ * scribe gets no vote until it has fetched all data blobs that are not cold.
  */
 export async function changeMembers(
   driver: WorkerDriver,
@@ -43,8 +43,8 @@ export async function changeMembers(
       const { outgoing: _, ...goal } = plan.configuration;
       if (change.kind === 'remove')
         await awaitReplicated(access, leaving.address, storageOf(goal), configuration.coldThrough);
-        // Skip this check while a new scribe is joining (`target` is set). Only that new scribe can be removed then,
-        // and it cannot have the only copy of a data blob.
+        // Skip `verifyLastCopies` while a new scribe is joining (`target` is set). Only that new scribe can be removed
+        // then, and it cannot have the only copy of a data blob.
       if (cold?.through && configuration.target === undefined)
         await verifyLastCopies(access, leaving, configuration.scribes, cold);
     }
@@ -56,9 +56,9 @@ export async function changeMembers(
     const current = () => driver.core.configuration.configuration;
     const leaves = (): boolean => !keepsStore(current(), change.archive);
     const { quorum } = storageOf(current());
-    // The cluster must not leave an archive that has the only copy of a data blob. While the cold mark (`coldThrough`)
-    // is set, the change is always refused. But the scribes may lack data blobs even after the mark was withdrawn: a
-    // delayed permission to delete cold data blobs may have reached them just before. So ask them what they have.
+    // The cluster must not leave an archive that has the only copy of a data blob. So the change is refused while the
+    // cold mark (`coldThrough`) is set, which lets scribes delete cold data blobs. Even if the mark is no longer set,
+    // the scribes may have deleted some just before it was withdrawn. So also ask them which data blobs they have.
     const absent =
       leaves() && current().archive?.tiering ? await dataBlobsOnNoScribe(access, members.voterAddresses, quorum) : [];
     // Read the cold mark only now, because data blobs may have become cold while the scribes were asked. For the same

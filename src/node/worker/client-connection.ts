@@ -62,16 +62,16 @@ export interface ClientBackend {
   propose(proposal: Proposal): void;
   /** `closed` is aborted when the link has closed. */
   read(query: Uint8Array, timeoutMillis: number, closed: AbortSignal): Promise<Uint8Array>;
-  /** Reads ranges of data blobs from the scribes, on behalf of a client. See `TokenReader.read`. */
+  /** Reads from the scribes the ranges of data blobs that `readToken` names, on behalf of a client. */
   readWithToken(readToken: Uint8Array, isWanted: () => boolean): Promise<Uint8Array>;
   /** Resolves when the membership change is committed and complete. */
   changeMembers(change: MembershipChange): Promise<void>;
   /** Resolves when the order to skip a log entry is committed. */
   skip(index: Index): Promise<void>;
   /**
-   * Carries out one step of a deploy. If the step appends the upgrade to the log, this resolves when this worker runs
-   * the new code.
-   * @param condition A query that the new code must first answer without an error, on a copy of the newest state.
+   * Carries out one step of a deploy: a dry run (`try`), or appending the code upgrade to the log (`order`, `replay`).
+   * After appending, resolves once this worker runs the new code.
+   * @param condition For `order`: a query that the new code must first answer without an error, on a copy of the state.
    */
   upgradeCode(to: OfferedCode, step: CodeUpgradeStep, condition?: Uint8Array): Promise<void>;
   /** Tests new code on a copy of the state. Runs `query` on that copy before and after the upgrade. */
@@ -85,9 +85,9 @@ export interface ClientBackend {
   usage(): Usage;
   /** Measures this worker's network links to the scribes. Never rejects. */
   measureLinks(): Promise<object>;
-  /** Overrides settings of this worker for `leaseMillis`. See `SettingsLease.override`. */
+  /** Overrides tuning settings of this worker for `leaseMillis`. See `SettingsLease.override`. */
   override(settings: Settings, leaseMillis: number): Settings;
-  /** Overrides settings of this worker without a time limit. See `SettingsLease.keep`. */
+  /** Overrides tuning settings of this worker without a time limit. See `SettingsLease.keep`. */
   keepSettings(settings: Settings): Settings;
   /**
    * Calls `listener` with the other workers' addresses, now and whenever a worker connects. Returns a function that
@@ -133,8 +133,8 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
     });
   };
 
-  // Replaces each result that does not fit with a "too large" failure. An oversized frame would close the link, and all
-  // calls on the link would fail.
+  // Replaces each result that would make the reply too large with a failure. An oversized frame would close the link,
+  // and all calls on the link would fail.
   const fitted = (results: Uint8Array, count: number): Uint8Array =>
     fitResults(results, count, isCrowded() ? SMALL_RESULTS_BYTES : MAX_RESULTS_BYTES);
 
@@ -208,8 +208,8 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
       backend
         .readWithToken(new Uint8Array(message.readToken), () => !closing.signal.aborted && !isCrowded())
         .then(
-          // `piece` lies in the buffer of the scribe's reply. With `hasHeadroom`, this reply's header is written over
-          // the scribe's header in front of `piece`, which avoids a copy.
+          // `piece` still lies in the buffer of the scribe's reply, behind a header that is no longer needed.
+          // `hasHeadroom` lets the encoder write the new header there, so that `piece` is not copied.
           (piece) => answer({ kind: 'blobPiece', request, piece, hasHeadroom: true }),
           (error: unknown) => refuse(request, error),
         );
@@ -280,7 +280,7 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
   });
 }
 
-/** Carries out one step of an operator's change of code. Only a dry run with a query resolves with a result. */
+/** Carries out one step of an operator's deploy. Only a dry run with a query resolves with a result. */
 async function upgradeCode(
   backend: ClientBackend,
   message: Extract<ClientRequest, { kind: 'codeUpgrade' }>,

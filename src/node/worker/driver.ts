@@ -1,7 +1,7 @@
 /**
  * The driver connects a worker's core, which holds the Raft logic and does no I/O, to the rest of the worker. It feeds
- * the core one event at a time (a step), and performs the effects that the core returns: it sends messages, passes
- * committed batches to the applier, and lets waiting reads proceed. The applier hands them to the state machine.
+ * the core one event at a time (a step), and performs the effects that the core returns. It sends messages, lets
+ * waiting reads proceed, and passes committed batches to the `Applier`, which hands them to the state machine.
  *
  * A command takes this path: `propose` queues it in `Proposals`, `#flush` appends it as part of a batch, `#committed`
  * passes the batch to the `Applier`, and `#applied` returns the result. A query waits in `WaitingReads` for its read
@@ -55,8 +55,8 @@ interface WorkerDriverOptions {
   /** The host of the state machine, which applies the committed batches. */
   readonly host: ApplyTarget;
   /**
-   * The entries that crash the state machine. The applier must skip each of them, or stop before it. Survives restarts
-   * of the state machine.
+   * The entries that crash the state machine. The applier must skip each such entry, or stop before it. This object
+   * survives restarts of the state machine.
    */
   readonly poison: PoisonEntries;
   readonly metrics: WorkerMetrics;
@@ -122,9 +122,8 @@ export class WorkerDriver {
     const { timestampMillis, role } = this.#core;
     if (timestampMillis > before && role !== 'leader') this.#options.loggedClock.observeTimestamp(timestampMillis);
     this.#perform(effects, now);
-    // `heard` describes the last message from a leader itself; a scribe's report that a leader exists does not count.
-    // While that message is too old, `clusterView` shows no leader. So a new message after such a silence changes the
-    // view, and its listeners must be notified.
+    // After a long silence of the leader, `clusterView` says that nobody serves. A message that ends this silence thus
+    // changes the view, so notify its listeners. `heard` describes the last message from a leader before this step.
     if (this.#core.heard !== heard && !isRecent(heard, now)) announceChange();
     for (const observer of this.#observers) observer.stepped?.(effects, event);
     if (effects.outdatedBy !== null) this.#outdated(effects.outdatedBy);
@@ -240,8 +239,8 @@ export class WorkerDriver {
 
   /**
    * Queues a proposal, which gets exactly one result. While no leader is known, the proposal may wait here for up to
-   * one election timeout, in case this worker is elected. If its `timeoutMillis` is too short for that wait, it is
-   * refused at once.
+   * one election timeout, in case this worker is elected. A proposal whose `timeoutMillis` is shorter than an election
+   * timeout does not wait, but is refused at once.
    */
   propose(proposal: Proposal): void {
     const leads = this.#core.role === 'leader' && this.#core.missingEntry === null;
@@ -292,8 +291,8 @@ export class WorkerDriver {
   }
 
   /**
-   * The leader collects out-of-line values in one open data blob. This method closes that blob if its time is up and a
-   * batch can be appended. Otherwise it checks again later.
+   * The leader collects out-of-line values in one open data blob. Closing that blob takes a log entry. This method
+   * appends the entry if the blob is due to close and the leader can append now. Otherwise it checks again later.
    */
   #closeDataBlobIfDue(): void {
     const now = this.#clock.now();
@@ -383,7 +382,7 @@ export class WorkerDriver {
    */
   #awaitQuorum(): void {
     const { role, configuration, commit } = this.#core;
-    // This counts one set of voters. A joint configuration has two, and may need more replies, but never fewer.
+    // This is the quorum of one set of voters. A joint configuration has two sets, and needs at least as many replies.
     this.#options.links.awaitQuorum(role === 'leader' ? commitQuorumOf(configuration.configuration) : 0, commit);
   }
 

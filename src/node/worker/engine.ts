@@ -8,10 +8,12 @@ import type { Index, SnapshotBase, Term } from '../../core/types.ts';
 import type { ServiceFactory } from './service.ts';
 
 /**
- * Replicates an external server that is not deterministic. The leader's server executes its clients' commands first,
- * appends their effects to the log, and answers once the effects are committed. The servers of all other workers apply
- * the effects. Clients connect to the engine's own port; the worker refuses commands and queries with BAD_OPTION. Pass
- * an engine to a worker as the option `machine`. See docs/guides/engines.md.
+ * Replicates an external server that is not deterministic. The leader's server first executes a client's command. It
+ * then appends the command's effects to the log, and answers once they are committed. The servers of all other workers
+ * apply the effects.
+ *
+ * Pass an engine to a worker as the option `machine`. Clients connect to the engine's own port; the worker itself
+ * refuses commands and queries with BAD_OPTION. See docs/guides/engines.md.
  * @example await startWorker('data/cluster.json', { port: 7120, machine: engine });
  */
 export interface Engine {
@@ -38,7 +40,7 @@ export interface EngineContext {
   /**
    * Blames the server's death on the entry `index`, or on the snapshot if `index` is null. The worker acts on the blame
    * once three servers in a row have died without applying any new entry:
-   * - If an entry is blamed, the worker applies the log only up to the entry before it, until an operator skips it.
+   * - If an entry is blamed, the worker stops applying the log before that entry, until an operator skips the entry.
    * - If the snapshot is blamed, the worker fails.
    */
   blame(index: Index | null): void;
@@ -50,8 +52,8 @@ export interface EngineContext {
 }
 
 /**
- * One server of an engine. If `restore` or `apply` rejects, the server counts as dead. The death is blamed on the
- * snapshot or the entries of that call, unless the server has called `died` or `blame`.
+ * One server of an engine. If `restore` or `apply` rejects, the server counts as dead. The worker then blames the
+ * snapshot or the entries that it passed to that call, unless the server has called `died` or `blame` itself.
  */
 export interface EngineServer {
   /**
@@ -79,9 +81,11 @@ export interface EngineServer {
   /** Called when the result of `EngineLog.leadingTerm` or `EngineLog.otherLeader` may have changed. */
   changed(): void;
   /**
-   * Copies the state for a snapshot. The copy must contain all applied entries and nothing uncommitted. This method
-   * must itself check that the copy can be loaded, because the worker cannot, and the scribes will drop the log entries
-   * that the copy covers. Reject with SNAPSHOT_REFUSED if the server cannot be copied now.
+   * Copies the state for a snapshot. The copy must contain all applied entries and nothing uncommitted. Reject with
+   * SNAPSHOT_REFUSED if the server cannot be copied now.
+   *
+   * This method must check that the copy can be loaded. The worker has no way to check it, and the scribes will drop
+   * the log entries that the copy covers.
    */
   copy(): Promise<StateCopy>;
   /**
@@ -94,8 +98,8 @@ export interface EngineServer {
    */
   logStateHashes?(): Promise<void>;
   /**
-   * Compares the state with hashes that another server has passed to `EngineLog.appendStateHash`. Called when `apply`
-   * has finished all batches up to the one with those hashes, and before it gets any later batch.
+   * Compares the state with hashes that another server has passed to `EngineLog.appendStateHash`. Called at the point
+   * of the log where those hashes are: `apply` has finished all batches up to that point, and has got no later batch.
    *
    * Resolve with null if the hashes match, or if the server cannot tell. Otherwise resolve with a description of what
    * differs, such as `'a key in database 0'`. The status shows that text, so it must not quote users' data. After a
@@ -118,8 +122,8 @@ export interface EngineBatch {
   /** True if the batch must not be applied: it kills servers, and an operator has ordered all workers to skip it. */
   readonly isSkipped: boolean;
   /**
-   * True if this batch comes from `EngineLog.appendStateHash`. Such a batch has no `entries`. From it, the leader's
-   * server learns that its hashes are committed.
+   * True if this batch comes from `EngineLog.appendStateHash`. Such a batch has no `entries`. It tells the leader's
+   * server that the hashes are committed.
    */
   readonly isStateHash: boolean;
   /** The log position after this batch, for use as `StateCopy.base`. `base.id.index` is the batch's last entry. */

@@ -209,7 +209,7 @@ class EngineHost implements StateHost {
 
   /**
    * Handles a code upgrade from the log. An engine's code cannot be replaced, so this rejects any upgrade that would
-   * take effect. The exception is the naming command, which only records that the log belongs to this engine.
+   * replace it. It accepts the naming command, which only records that the log belongs to this engine.
    */
   async upgradeCode(command: CodeUpgrade, index: Index): Promise<void> {
     if (this.#running.obeys(command, index)) throw this.#foreign(index);
@@ -221,8 +221,8 @@ class EngineHost implements StateHost {
     try {
       await this.#applyInOrder(batches, given);
     } catch (error) {
-      // It is unknown which batch killed the server, so blame the last one. The restarted worker then stops before that
-      // batch, and applies only the earlier ones. Repeating this narrows the search until the faulty batch is found.
+      // It is unknown which batch killed the server, so blame the last one. The restarted worker applies only the
+      // earlier batches. If the server dies again, the blame moves further back, until the faulty batch is found.
       if (!this.#crash.aborted && this.#driver?.isStopped !== true)
         this.#blame(batches.findLast(({ section }) => section !== null)?.firstIndex ?? null);
       throw error;

@@ -51,9 +51,7 @@ export class Members implements DriverObserver {
     this.wantLinks();
   }
 
-  /**
-   * All known addresses of the scribes. When this incarnation ends, node.ts adds them to the `contacts` of the next.
-   */
+  /** All known addresses of the scribes. node.ts passes them on as `contacts` to the worker's next incarnation. */
   get scribeAddresses(): readonly string[] {
     return [...this.#known.addressesOf(this.#driver.core.scribes)];
   }
@@ -131,8 +129,9 @@ export class Members implements DriverObserver {
   }
 
   /**
-   * Writes the new address of a moved scribe into the configuration. Skips a scribe that has not acknowledged an entry
-   * of this term, because the server at the new address may be running on an old copy of the disk.
+   * Writes the new address of a moved scribe into the configuration. The server at that address might be running on an
+   * old copy of the scribe's disk. So the scribe must first have acknowledged an entry of this term, which shows that
+   * its log is up to date.
    */
   #learnAddresses(): void {
     this.#cancelLearning = null;
@@ -206,10 +205,11 @@ export class ScribeAddresses {
 }
 
 /**
- * Returns why a membership change could not complete now; null if it could. Once the change is in the log, every commit
- * needs a quorum of the new set of scribes. If too few of them are reachable, nothing commits any more, not even an
- * entry that would undo the change. Such a change loses no data, so the core does not refuse it, and the check has to
- * be made here.
+ * Returns why a membership change could not complete now; null if it could.
+ *
+ * Once the change is in the log, every commit needs a quorum of the new set of scribes. If too few of those scribes are
+ * reachable, nothing commits any more, not even an entry that would undo the change. The core does not check for this,
+ * because the cluster would only stall, and would lose no data.
  */
 function whyNotNow(
   configuration: Configuration,
@@ -220,8 +220,8 @@ function whyNotNow(
   if (plan.kind !== 'append' || isSingleEntryChange(configuration, change)) return null;
   const { outgoing, target, ...next } = plan.configuration;
   const goal = target ?? next;
-  // Count a scribe that has no vote yet as reachable, even if it is down now. It gets its vote only after it has caught
-  // up, so no commit depends on it before it has answered.
+  // Count a scribe that has no vote yet as reachable, even if it is down now. No commit depends on that scribe until it
+  // has a vote, and it gets the vote only after it has caught up.
   const voting = new Set(votersOf(configuration).map(({ storageUuid }) => storageUuid));
   const isThere = (storageUuid: StorageUuid): boolean => !voting.has(storageUuid) || isReached(storageUuid);
   if (isCommitQuorum(goal, isThere)) return null;

@@ -440,9 +440,9 @@ export class WorkerNode implements LogService {
    * Stops the worker in an orderly way. First the services finish their work, and then calls are refused with CLOSED. A
    * leader then transfers its leadership. The port is free when this resolves.
    *
-   * A replay of the log might give different results on another major version of Node.js. So unless a worker on the
-   * same major version takes over, the leader first takes a snapshot, which spares the next leader that replay. The
-   * snapshot may take up to 25 s.
+   * Replaying the log might give different results on another major version of Node.js. So if no worker on the same
+   * major version can take over, the leader takes a snapshot before the transfer, and the next leader starts from that
+   * snapshot. Taking it may last up to 25 s.
    * @example await worker.stop();
    */
   stop(): Promise<void> {
@@ -492,7 +492,7 @@ export class WorkerNode implements LogService {
   #assertionFailed(error: Error): void {
     this.#fail(error);
     this.#log.error({ error: error.message, stack: error.stack }, 'an assertion failed; this worker is stopping');
-    this.kill().catch(() => {}); // `stop` returns the same promise, so its caller still sees any error
+    this.kill().catch(() => {}); // an error is not lost: `stop` returns the same promise to its caller
     this.#current?.driver?.stop(); // `kill` is asynchronous, and the protocol must not take another step
   }
 
@@ -598,8 +598,8 @@ export class WorkerNode implements LogService {
 
   /**
    * Called when an incarnation has ended. Starts the next incarnation, or gives up.
-   * @param dropped If the incarnation ended in order to restart from a snapshot, the index that the snapshot must
-   * cover. Otherwise 0.
+   * @param dropped 0, unless the incarnation ended in order to restart from a snapshot. Then it is the index that the
+   * snapshot must cover.
    */
   #ended(cause: unknown, dropped: Index): void {
     const appliedIndex = this.#current?.driver?.applied ?? 0;

@@ -62,15 +62,17 @@ export interface BareWorkerOptions extends ServerOptions, BatchLimits {
    * for never. It takes a snapshot earlier if disk space runs low. The state machine must have `snapshot` and
    * `restore`.
    *
-   * A snapshot cannot free the space of out-of-line values that are still in use, so these add less to the log's size:
-   * such a value counts as at most 64 KiB for each MiB or part of a MiB.
+   * An out-of-line value counts towards this growth with at most 64 KiB for each MiB or part of a MiB. It counts for
+   * less because a snapshot cannot free its space while it is still in use.
    * @defaultValue 256 MiB
    */
   readonly snapshotLogBytes?: number | undefined;
   /**
    * Scribes keep the entries that a snapshot covers for a while, for readers that lag. They drop these entries once the
-   * log has grown by this many bytes since the snapshot, or after `retainLogMillis`. While a reader is reading these
-   * entries, the log may grow by three times this many bytes.
+   * log has grown by this many bytes since the snapshot, or after `retainLogMillis`.
+   *
+   * While a reader is still reading these entries, the scribes wait longer: until the log has grown by three times this
+   * many bytes, or by 3/4 of the snapshot's size if that is more.
    * @defaultValue 1/4 of `snapshotLogBytes`: 64 MiB
    */
   readonly retainLogBytes?: number | undefined;
@@ -80,8 +82,8 @@ export interface BareWorkerOptions extends ServerOptions, BatchLimits {
    */
   readonly retainLogMillis?: number | undefined;
   /**
-   * Election timeout in milliseconds: 100 to 60,000. While this worker leads, other workers also wait this long before
-   * they replace it. Choose more than the usual pauses of a healthy server, and one value for all servers.
+   * Election timeout in milliseconds: 100 to 60,000. If this worker leads and falls silent, the others wait this long
+   * before they replace it. Use one value for all servers, and make it longer than a healthy server's usual pauses.
    * @defaultValue 300 ms
    */
   readonly electionTimeoutMillis?: number | undefined;

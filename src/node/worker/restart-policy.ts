@@ -43,8 +43,8 @@ export function decideRestart(
  */
 const LOOP_MILLIS = 10 * 60_000;
 /**
- * The worker waits for BACKOFF_MILLIS once it has crashed this many times in a row, each within QUICK_MILLIS of the
- * restart. `CrashHistory` identifies a poison entry in fewer crashes, so the wait does not delay that.
+ * A crash is quick if it comes within QUICK_MILLIS of the restart. After this many quick crashes in a row, the worker
+ * waits for BACKOFF_MILLIS. The number is high enough that a poison entry is identified before any wait.
  */
 const MAX_QUICK_CRASHES = 8;
 const QUICK_MILLIS = 2000;
@@ -52,8 +52,8 @@ const BACKOFF_MILLIS = 3000;
 
 /**
  * Raises an alarm when a worker loses its state repeatedly, and slows down a tight crash loop. The worker's port is
- * closed during each restart, so in such a loop nobody could ask for its status. The worker therefore backs off: it
- * waits with its port open before it rebuilds the state.
+ * closed during each restart, so in such a loop nobody could ask for the worker's status. The worker therefore backs
+ * off: it waits with its port open before it rebuilds the state.
  */
 export class CrashLoop {
   readonly #alarms: Alarms;

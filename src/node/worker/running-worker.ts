@@ -83,7 +83,7 @@ export interface StateHost
   /**
    * Called once, before the first batch.
    * @param start - The snapshot from which the state was restored, if any.
-   * @param services - Informs the worker's services when the state machine makes a report, or its code changes.
+   * @param services - Callbacks for the worker's services, called after a state machine's report or a change of code.
    */
   begin(worker: RunningWorker, start: SnapshotBase | null, services: MachineHost['observer'], guard: EngineGuard): void;
   /** Called when the role or the leader may have changed. */

@@ -11,9 +11,9 @@ import type { ServiceMetric, ServiceStatus } from '../../net/status/services.ts'
 import type { LogService } from '../client/log-service.ts';
 
 /**
- * Creates a service, synchronously. A worker calls the factory when it has reached the scribes. It calls the factory
- * again whenever it has rebuilt its state or the service has failed. So a service must be able to recover everything
- * that it keeps in memory from the state machine's state.
+ * Creates a service, synchronously. A worker calls the factory when it has reached the scribes, and again after it has
+ * rebuilt its state or the service has failed. So whatever a service keeps in memory must be recoverable from the state
+ * machine's state.
  * @example const service: ServiceFactory = (worker) => ({ status: () => ({ stats: { leads: worker.isLeader() } }) });
  */
 export type ServiceFactory = (worker: WorkerContext) => Service;
@@ -35,8 +35,10 @@ export interface Service {
    * Otherwise return the reason why not. Those commands and all later ones then wait until `worker.resumeWrites` is
    * called. If a command reaches its deadline while it waits, it fails with DEADLINE_BEFORE_SEND and that reason.
    *
-   * Commands that were proposed with the option `evenIfFull` bypass this hook. A hard limit must be enforced in the
-   * state machine, because the hook may admit many commands before the service sees their effect in `applied`.
+   * Commands that were proposed with the option `evenIfFull` bypass this hook.
+   *
+   * The hook may admit many commands before the service sees their effect in `applied`. So enforce any hard limit in
+   * the state machine.
    */
   admit?(bytes: number): string | null;
   /**

@@ -116,7 +116,8 @@ export class Services {
   }
 
   /**
-   * Gives each service its part of the state machine's report. If `reports` is a string, it says why reporting failed.
+   * Gives each service its part of the state machine's report. If the state machine has failed to report, `reports` is
+   * a string with the reason.
    */
   applied(reports: Reports): void {
     for (const service of this.#running)
@@ -170,9 +171,9 @@ export class Services {
   }
 
   /**
-   * The services that a code upgrade must not drop from `requiredServices`: the built-in services that store data
-   * blobs. Only such a service can say which data blobs an entry needs. Without it, an archive that is still catching
-   * up would copy the older entries without their data blobs.
+   * The services that new code must keep in the state machine's `requiredServices`. These are the built-in services
+   * that store data blobs. Only such a service can say which data blobs an entry needs. If a code upgrade stopped the
+   * service, an archive that is still catching up would copy the older entries without their data blobs.
    */
   get indispensable(): readonly string[] {
     const { serviceTable } = this.#worker.options;
@@ -234,8 +235,8 @@ export class Services {
     const { driver, host } = this.#worker;
     const { memory } = host;
     const refusal = isFull(memory) ? memoryFull(memory) : isSynthetic ? syntheticRefusal(this.#snapshots.status) : null;
-    // If there is a refusal, a worker that does not lead replaces it with "not leader". It does so even during an
-    // election, when it would normally queue the command, because it would refuse the command anyway if it won.
+    // Only the leader returns the refusal; any other worker answers "not leader". A worker normally queues commands
+    // during an election. It does not queue this command, because it would refuse the command anyway if it won.
     return refusal === null || driver.core.role === 'leader' ? refusal : driver.notLeader();
   }
 
@@ -433,8 +434,8 @@ function syntheticRefusal({ logBytes, failures, lastError }: SnapshotsStatus): S
 /**
  * Throws BAD_OPTION for an implausible catalog. A mistake would be costly, because the scribes permanently delete the
  * data blobs that a catalog leaves out.
- * @param open - The ids of the data blobs that, as far as this worker knows, still receive out-of-line values after
- * the entry `catalog.index`. The catalog must not declare any of them dead.
+ * @param open - The ids of the data blobs that have received an out-of-line value after the entry `catalog.index`, or
+ * may still receive one, as far as this worker knows. The catalog must not declare any of them dead.
  */
 function checkCatalog(catalog: DataBlobCatalog, open: readonly number[]): void {
   const refusal = (why: string) =>

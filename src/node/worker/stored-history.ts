@@ -144,8 +144,8 @@ export class HistoryOnScribes implements StoredHistory {
     const configuration = this.#known.configuration();
     const statuses = await this.#peers.scribes(this.#known.members.memberAddresses);
     const links = this.#at(statuses.map(({ address }) => address));
-    // Wait for all scribes, not just a quorum. The caller lets a scribe delete cold data blobs (`release`) only if the
-    // scribe is in the result. If the slowest scribe were always left out, it would keep them forever.
+    // Wait for all scribes, not just a quorum. The caller can `release` cold data blobs only on the scribes in the
+    // result. If the slowest scribe were always left out, it would keep its cold data blobs forever.
     const answers = await listDataBlobsOfAll(links);
     return statuses.flatMap(({ address, status }) => {
       const link = links.find((peer) => peer.address === address);
@@ -167,8 +167,8 @@ export class HistoryOnScribes implements StoredHistory {
    * Lists the data blobs on at least `enough` voters. `enough` is the smallest number of voters that overlaps with
    * every quorum, for example 2 of 3 if the quorum is 2.
    *
-   * Before the listing, a quorum confirms that it keeps all committed out-of-line values. At least one member of that
-   * quorum is among the voters that answer, so the listing shows each data blob at its full size.
+   * If the log has out-of-line values, this first has a quorum confirm that it keeps all the committed ones. One of the
+   * voters that answer belongs to that quorum, so the listing shows each data blob at its full size.
    */
   async #listDataBlobs(): Promise<{ readonly answers: readonly DataBlobList[]; readonly enough: number }> {
     const holders = this.#voters;

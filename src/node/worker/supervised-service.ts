@@ -3,10 +3,10 @@
  * function creates. If a hook throws, hangs or returns an invalid result, an alarm is raised, the worker continues, and
  * every query still gets an answer or an error.
  *
- * A service follows the state through reports. A report is a value that the state machine computes for the service
- * after applying entries, and that the service receives in its hook `applied`.
+ * A service learns about the state through reports. After applying entries, the state machine computes a value for the
+ * service: the report. The service receives it in its hook `applied`.
  *
- * If a failure may have made the service miss a change of the state, its answers can no longer be trusted. That
+ * After some failures, the service may have missed a change of the state, so its answers can no longer be trusted. That
  * instance of the service is then stopped, and the factory creates a new instance a second later.
  */
 
@@ -190,7 +190,7 @@ export class SupervisedService {
    * Offers a query to the service. Returns null if the query is not for this service.
    *
    * While a service with a `read` hook is down, every query is rejected, because only that hook can tell which queries
-   * are for the service. Otherwise the service's queries would reach the state machine, which might answer wrongly.
+   * are for the service. Returning null could send one of them to the state machine, which might answer it wrongly.
    */
   read(query: Uint8Array, caller: Caller): Promise<Uint8Array> | null {
     const { hooks } = this;
@@ -399,8 +399,8 @@ export class SupervisedService {
 }
 
 /**
- * The timer that implements `wakeAt`. On the leader, it calls `ring`, which runs the service's hook `wake`, when the
- * log's clock (`loggedMillis`) reaches the requested time. It retries until `ring` resolves with true.
+ * The timer that implements `wakeAt`. When the log's clock (`loggedMillis`) reaches the requested time and this worker
+ * leads, the timer calls `ring` to run the service's hook `wake`. The call is repeated until it resolves with true.
  */
 class Waker {
   readonly #clock: Clock;
@@ -459,8 +459,8 @@ class Waker {
 }
 
 /**
- * Returns the result of a hook that must be synchronous, and throws if that result is a promise. If the hook is `async`
- * by mistake, its unhandled rejection could otherwise crash the process.
+ * Returns the result of a hook that must be synchronous, and throws if that result is a promise. A rejection of that
+ * promise is ignored, because an unhandled rejection could crash the process.
  */
 function atOnce<Result>(result: Result): Result {
   if (!(result instanceof Promise)) return result;

@@ -95,11 +95,11 @@ export async function startAdminServer(options: AdminOptions): Promise<AdminServ
   const { fetchListener } = await import('../../net/fetch-listener.ts');
   const listener = fetchListener(async ({ method }, request) => {
     const { socket } = request;
+    // Keep the port from evicting or timing out this connection while the page is being built.
     port.admit(socket);
     request.resume();
     const page = await answer(request, options, unauthenticated.has(socket));
-    // Undo `admit`, so that the port may evict or time out this connection. Otherwise a client that never reads the
-    // response would keep one of the few connections forever.
+    // End that protection, or a client that never reads the response would keep one of the few connections forever.
     port.dismiss(socket);
     return responseOf(page, method);
   });

@@ -52,10 +52,10 @@ export const withLabels = (labels: Labels, metrics: readonly Metric[]): readonly
   }));
 
 /**
- * Merges lists of metrics into one metric per name, with the samples of all lists. The caller must give the samples of
- * different lists different labels.
+ * Merges lists of metrics into one metric per name, with the samples of all lists. The caller must label the samples so
+ * that no two lists have the same labels.
  *
- * If one list has a name twice, only the first metric is kept. Users' services can define such duplicates, and
+ * If two metrics in the same list share a name, only the first is kept. Users' services can define such duplicates, and
  * Prometheus would reject the whole scrape because of them.
  */
 export function merged(...sources: readonly (readonly Metric[])[]): readonly Metric[] {

@@ -167,8 +167,8 @@ interface ClusterAlarms {
 }
 
 /**
- * Counts the raised alarms by code and severity. Every other known kind gets the count 0, so that its time series
- * exists before the alarm is first raised.
+ * Counts the raised alarms by code and severity. A known kind of alarm that is not raised gets the count 0, so that its
+ * time series exists before the alarm is first raised.
  */
 function countsOf({ raised, kinds }: ClusterAlarms): readonly MetricSample[] {
   const builtIn = Object.entries(DERIVED_ALARMS).map(([code, { severity }]) => ({ code, severity }));

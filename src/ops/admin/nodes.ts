@@ -24,9 +24,9 @@ const dashboardOf = (overview: () => Promise<Overview>) => async (): Promise<Das
   describeOverview(await overview());
 
 /**
- * An additional listener in the worker's process, such as an HTTP port for clients, that has its own status and
- * metrics. Such a listener is not a service of the worker, because services restart when the worker rebuilds its
- * state, whereas the port must stay open.
+ * An additional port of the worker's process, such as an HTTP port for clients, that has its own status and metrics.
+ * The port must stay open while the worker rebuilds its state. It therefore cannot be one of the worker's services,
+ * which restart at each rebuild.
  */
 interface ReportingPort {
   status(): object;
@@ -116,7 +116,7 @@ export function adminOfNode(node: AdminNode, ports: Readonly<Record<string, Repo
   };
 }
 
-/** Memoizes `make` for each server. The result must be reused, because it holds the cached poll of the cluster. */
+/** Memoizes `make` for each server, so that all requests share one `Answers` and its cached overview of the cluster. */
 function perServer<Server extends object>(make: (server: Server) => Answers) {
   const made = new WeakMap<Server, Answers>();
   return (server: Server | null): Answers | undefined => {

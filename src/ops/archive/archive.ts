@@ -9,8 +9,8 @@
  * - A pointer is an empty object whose name helps to find a snapshot, or the start of the log.
  * - The writer lock names the one leader that may write.
  *
- * There is no index object: a restore is planned from a listing of the names alone, and so relies on every segment and
- * snapshot that is listed. Each of them must therefore be written only after the bundles and data blobs that it needs.
+ * There is no index object. A restore is planned from the objects' names alone, and assumes that every listed segment
+ * and snapshot is usable. So a segment or snapshot must be written only after the bundles and data blobs that it needs.
  *
  * The class `Archive` adds checksums or encryption to every object that it writes, and checks all content that it
  * returns. The rest of this folder:
@@ -180,9 +180,8 @@ export class Archive {
   }
 
   /**
-   * Checks that a starting point for restores has not been lost. The starting point is the snapshot at `index`, or for
-   * index 0 the segment with entry 1. Each starting point has a pointer. If that pointer exists but the starting point
-   * does not, this method rejects with RANGE_GONE.
+   * Rejects with RANGE_GONE if a starting point for restores has been lost, which means that it is missing although its
+   * pointer exists. The starting point is the snapshot at `index`, or for index 0 the segment with entry 1.
    */
   async checkStart(index: number, signal?: AbortSignal): Promise<void> {
     // Retention may be running concurrently. It deletes the pointer first and then the starting point, so check them in
@@ -244,8 +243,8 @@ export class Archive {
       if (bytes.length < length) throw tooShort();
       return bytes;
     } catch (error) {
-      // A wrong encryption key looks like a damaged block. The object's head tells the two apart: in the first case,
-      // `#checkHead` throws WRONG_KEY.
+      // A wrong encryption key looks like a damaged block. So check the object's header, which throws WRONG_KEY if the
+      // encryption key is the cause.
       await this.#checkHead(key, signal);
       throw error;
     }
@@ -263,8 +262,8 @@ export class Archive {
   }
 
   /**
-   * Writes an empty object that is named after a worker's incarnation. If the leader finds this "mark" in its own
-   * store, it knows that the worker uses the same store. It is unrelated to the mark of a state hash.
+   * Writes a worker's "mark", an empty object that is named after the worker's incarnation. If the leader finds the
+   * mark, it knows that both use the same store. This mark is unrelated to the mark of a state hash.
    */
   async putMark(incarnation: string, signal?: AbortSignal): Promise<void> {
     await this.#guard?.();

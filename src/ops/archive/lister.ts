@@ -33,8 +33,8 @@ const MAX_SEGMENTS = 10_000_000;
  * the new leader can overlap, and segments sort by their last index. For example, a generation that ends at entry 100
  * may need the segment 90-150, which is listed after the segments 110-119 and 120-129.
  *
- * The method `generations` first lists the smaller number of names. It goes on to the larger number only if entries of
- * the generation are still missing.
+ * `generations()` first lists `usually` names beyond the end. It goes on to `atHole` names only if entries of the
+ * generation are still missing.
  */
 const NAMES_AHEAD = { usually: 16, atHole: 100_000 };
 
@@ -100,12 +100,12 @@ export class Lister {
   }
 
   /**
-   * Yields the snapshots up to `until`, or all snapshots, newest first.
+   * Yields the snapshots up to `until`, newest first. Without `until`, yields all snapshots.
    *
-   * A store lists names only in ascending order. So each snapshot has a pointer: an empty object whose name sorts
-   * newest first. The pointers only say where to list. With pointers at 900 and 500, this method lists the snapshots
-   * from 900 on, then those from 500 to 899, and then those below 500. That also finds a snapshot whose pointer is
-   * lost.
+   * A store lists names only in ascending order, which for snapshots is oldest first. So each snapshot has a pointer:
+   * an empty object, named so that the newest pointer sorts first. Pointers only say where to start a listing. With
+   * pointers at 900 and 500, this method lists the snapshots from 900 on, then those from 500 to 899, and then those
+   * below 500. It therefore also finds a snapshot whose pointer is lost.
    */
   async *snapshotsUntil(until?: Until): AsyncGenerator<SnapshotName, void> {
     const pointers = this.#parsed(...beforePointersUntil(until), parsePointerKey);
@@ -123,9 +123,10 @@ export class Lister {
   }
 
   /**
-   * Returns the indexes of the pointers whose target is not listed. The target is the snapshot at that index or, for
-   * index 0, the segment with entry 1. Each such target may have been lost, which `Archive.checkStart` can confirm.
-   * `afterPage` is awaited after every PAGE_NAMES names, so that the caller can throttle the listing.
+   * Returns the indexes of the pointers whose target is not listed, and so may have been lost. A pointer's target is
+   * the snapshot at its index. For index 0, it is the segment with entry 1. `Archive.checkStart` can confirm a loss.
+   *
+   * @param afterPage Is awaited after every PAGE_NAMES names, so that the caller can throttle the listing.
    */
   async strayPointers(afterPage?: () => Promise<void>): Promise<readonly number[]> {
     const strays = new Set<number>();
@@ -177,12 +178,13 @@ export class Lister {
 
   /**
    * Yields the generations from the snapshot `first` to the end of the archive. Always yields at least one generation.
-   * `first` must have all its parts. If it is null, the first generation starts at the beginning of the archive.
-   *
-   * A generation normally ends at the next complete snapshot, but snapshots at or before `until` do not end one. So the
-   * first generation reaches `until`, even if such a snapshot is added during the listing.
+   * A generation ends at the next snapshot that has all its parts.
    *
    * A segment or snapshot that belongs to two generations is represented by the same JavaScript object in both.
+   *
+   * @param first Must have all its parts. If null, the first generation starts at the beginning of the archive.
+   * @param until Snapshots at or before this moment do not end a generation. The first generation therefore extends to
+   *   `until`, even if such a snapshot is added during the listing.
    */
   async *generations(first: SnapshotName | null, until: Until = { index: 0 }): AsyncGenerator<Generation, void> {
     const snapshotCursor = new Cursor(this.objects, FOLDERS.snapshots, first?.index ?? 0, parseSnapshotKey);

@@ -47,10 +47,10 @@ async function pruneBefore(archive: Archive, name: SnapshotName, nowMillis: numb
   const check = async (): Promise<void> => {
     for await (const _ of blocks());
     const listed = await lister.dataBlobsAmong(dataBlobs.live);
-    // The entries that are about to be deleted may be the only place, besides a data blob itself, that holds its bytes.
-    // So check that a data blob can be read, if the entries that filled it are still in the archive. Its id is the
-    // index of the entry that opened it, so this applies to the ids from `logStart` on.
-    // Also try to read each needed data blob that is not in `listed`, to get an error that names it.
+    // Read a needed data blob in two cases. A failed read throws an error that names the data blob.
+    // - The entries that filled it are still in the archive. Once they are deleted, the data blob may be the only copy
+    //   of its bytes. Its id is the index of the entry that opened it, so these are the ids from `logStart` on.
+    // - The archive's listing lacks it.
     const logStart = (await firstOf(lister.segments()))?.firstIndex ?? 0;
     for (const id of dataBlobs.live) if (id >= logStart || !listed.has(id)) await archive.getDataBlob(id, signal);
   };

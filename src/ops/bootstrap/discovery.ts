@@ -97,8 +97,7 @@ export async function whyLeftBehind(peering: Peering, worker: WorkerNode, count:
 
 /**
  * Raises an alarm if the cluster has more voters than this scribe has in its list of peers. An incomplete list is
- * dangerous: if all listed scribes lose their disks, they form a second cluster, because they never query the unlisted
- * members.
+ * dangerous: if all listed scribes lose their disks, they form a second cluster without asking the unlisted members.
  */
 export function reportUnlisted({ others, names }: Peering, { summary, metrics: { alarms } }: ScribeNode): void {
   const voters = summary.configuration.scribes.map(({ address }) => address);

@@ -9,7 +9,8 @@
  *
  * Step 1 alone would not be enough: the peers answer at different times, so they need not have been blank together.
  * Step 2 shows that they were. Each peer was blank from when it picked its uuid until it made its promise. A promise
- * names all the uuids, so the last pick came before the first promise. Between these two moments, all were blank.
+ * names all the uuids, so every peer had picked its uuid before any peer promised. Just before the first promise, all
+ * peers were therefore blank.
  *
  * If some peer is already formatted, no new cluster is formed, and the scribe joins that peer's cluster.
  * See docs/decisions/0068-forming-by-peers-and-a-secret.md.

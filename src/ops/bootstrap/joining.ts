@@ -24,11 +24,11 @@ const DEADLINE_MILLIS = 3000;
  */
 export function changeFor(own: ScribeMember, isEmpty: boolean, configuration: Configuration): MembershipChange | null {
   if (isMember(configuration, own.storageUuid)) return null;
-  // Look for a member that is an earlier disk of this scribe. `former` is such a member among the current voters, and
-  // `joining` is one among the future voters of a running membership change.
+  // Look for a member that is an earlier disk of this scribe: `former` among the current voters, and `joining` among
+  // the future voters of a running membership change.
   //
-  // Search by scribe id first, and then by address. A scribe's id is derived from the first address that it had. So if
-  // the earlier disk had moved here from another address, its id differs from this scribe's, and only the address fits.
+  // The earlier disk normally has this scribe's id, because an id is derived from the first address that a scribe had.
+  // But a disk that was first used at another address has another id. So if no id matches, search by address.
   const [former, joining] = [configuration, configuration.target].map(
     (set) =>
       set?.scribes.find(({ scribeId }) => scribeId === own.scribeId) ??
@@ -67,7 +67,7 @@ async function askToJoin(
   const leader = await findLeader(contacts, 0);
   const { configuration } = leader.status;
   // A scribe's id is derived from the first address that it had. So if a peer has moved away from an address, a new
-  // scribe at that address gets the same id as the peer. It must not replace that peer, which is still in use.
+  // scribe at that address gets the peer's id. The new scribe must not replace the peer, which is still in use.
   const moved = configuration.scribes.find((member) => member.scribeId === scribeId && member.address !== address);
   if (moved !== undefined && moved.storageUuid !== storageUuid && contacts.scribes.includes(moved.address))
     return `this scribe's id ${scribeId} belongs to the peer at ${moved.address}; give this scribe another address and an empty directory`;

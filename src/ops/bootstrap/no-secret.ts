@@ -67,8 +67,8 @@ export async function runWithoutSecret(
 }
 
 /**
- * Prepares a start with a secret. If the node has run without a secret before, this signs the bundles that it has
- * stored. Deploying new, signed code would not be enough: the worker must run the stored code before it can upgrade.
+ * Prepares a start with a secret. If the node has run without a secret before, signs the node's stored bundles.
+ * Deploying new, signed code would not be enough: the worker must run the stored code before it can upgrade.
  *
  * Nothing is signed in a directory without the marker `no-secret`, such as one that was restored from an archive.
  */

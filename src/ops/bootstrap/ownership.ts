@@ -53,8 +53,8 @@ async function ruleOutCopies(
   former?: Peer,
 ) {
   const { own, listen } = localVolume;
-  // Query the old address before this scribe starts answering. The old address may be another name for the new one. If
-  // the scribe were already answering, it would then get its own answer, and take that for the answer of a copy.
+  // Query the old address before this scribe starts answering. The old address may be an alias of the new one, and the
+  // scribe would then mistake its own answer for that of a copy.
   await check(former === undefined ? [] : [former]);
   const security = await peering.securityOf({ clusterId, role: 'scribe', id: scribeId }, [
     splitAddress(own.address).host,

@@ -2,8 +2,9 @@
  * The query by which a server finds out whether a peer is blank or belongs to a cluster. The caller needs only the
  * shared secret, from which all certificates are derived, and no cluster id.
  *
- * A query is a TLS connection. The certificate of a formatted scribe names its cluster, so the TLS handshake is its
- * whole answer. A blank scribe presents a certificate for `NO_CLUSTER`, and then sends its state as one line of JSON.
+ * A query is a TLS connection, and the answer depends on the peer:
+ * - A formatted scribe presents a certificate that names its cluster. That certificate is the whole answer.
+ * - A blank scribe presents a certificate for `NO_CLUSTER`, and then sends its state as one line of JSON.
  */
 import { connect, type TLSSocket } from 'node:tls';
 import { setStallAwareTimeout, systemClock } from '../../base/clock.ts';
@@ -48,7 +49,7 @@ export const answerPeers = (
 /**
  * Queries one peer. It never rejects: a peer that fails to answer or to authenticate itself is reported as `silent`.
  * If the peer is a formatted scribe, the answer has the scribe id from the peer's certificate. That id differs from
- * `peer.scribeId` if the scribe has moved here from another address.
+ * `peer.scribeId` if the scribe has moved to `peer.address` from another address.
  */
 export function ask(peer: Peer, { credentials }: Security, signal?: AbortSignal): Promise<ReceivedAnswer> {
   if (credentials === null || signal?.aborted)

@@ -27,10 +27,12 @@ function shortId(address: string): string {
 }
 
 /**
- * Returns a peer with a scribe id for each address. For a host name, the id is the name's first label: `s-0.s:7101` is
- * scribe `s-0`. For an IP address, the id is the host and the port: `10.0.0.1:7101` is scribe `10.0.0.1-7101`. The
- * second form is also used if several host names have the same first label. If the list is invalid, throws BAD_OPTION
- * with a message that names `option`.
+ * Returns a peer with a scribe id for each address. The id is:
+ * - the first label of a host name: `s-0.s:7101` is scribe `s-0`;
+ * - the host and the port, for an IP address, for `localhost`, and for host names that share their first label:
+ *   `10.0.0.1:7101` is scribe `10.0.0.1-7101`.
+ *
+ * If the list is invalid, throws BAD_OPTION with a message that names `option`.
  */
 export function peersAt(addresses: readonly string[], option = 'peers'): readonly Peer[] {
   const bad = (why: string): ScriptoriumError => new ScriptoriumError('BAD_OPTION', `${option}: ${why}`);

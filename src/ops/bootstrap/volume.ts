@@ -99,9 +99,9 @@ export async function readVolume({ directory, allowBuffered }: Volume): Promise<
  * Runs the bootstrap until the directory is formatted, either for a new cluster or for the cluster of a peer.
  *
  * @param security Must have a certificate for `NO_CLUSTER`, the cluster id of a scribe that has no cluster yet.
- * @param mayBeMissed True if the scribe has no peers and would form a cluster alone, but might be a member of an
- * existing cluster: its disk may have been wiped, and its peers left out by mistake. The scribe then first listens for
- * QUIET_MILLIS, and forms no cluster as long as servers of an existing cluster keep connecting to its address.
+ * @param mayBeMissed True if an existing cluster might be missing this scribe, although the scribe was given no peers.
+ * For example, its disk was wiped, and the list of peers was left out by mistake. The scribe then forms a cluster only
+ * after QUIET_MILLIS in which no server of an existing cluster has connected to it.
  */
 export async function form(
   peering: Peering,
@@ -143,9 +143,9 @@ export async function form(
 /**
  * Returns the bootstrap state that an earlier start has stored, or a new state with a new uuid.
  *
- * A state that was stored for another address is never used, because a different scribe wrote it. Its promises list the
- * first members with their uuids, and may name this scribe with the uuid of a disk that it has since lost. This scribe
- * must not format itself under that uuid (R26).
+ * A state that was stored for another address is never used, because a different scribe wrote it. That scribe's
+ * promises may list this scribe under an old uuid, which belongs to a disk that has since been lost. This scribe must
+ * not format its directory with that uuid, because it has forgotten the votes on the lost disk (R26).
  */
 async function recall(peering: Peering, localVolume: LocalVolume): Promise<Blank> {
   const path = recordIn(localVolume.directory);

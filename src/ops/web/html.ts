@@ -11,9 +11,9 @@ const read = (file: string): string => readFileSync(require.resolve(file), 'utf8
 export const inlineStyle = (): string => read('uplot/dist/uPlot.min.css') + read('./browser/style.css');
 
 /**
- * Returns the text for a page's `<script type="module">`: the chart library uPlot, followed by the named module of
- * browser/. This is a minimal bundler, which replaces each `import` line with the text of the imported file. All code
- * thus shares one scope. So the imported files may themselves import only types, and no import may rename with `as`.
+ * Returns the text for a page's `<script type="module">`: the chart library uPlot, followed by the module `name` from
+ * the folder browser/. Each `import` line of that module is replaced with the text of the imported file, so all code
+ * shares one scope. This works only if no import renames with `as`, and the imported files import nothing but types.
  */
 export function inlineScript(name: 'dashboard' | 'report'): string {
   const imports = /^import .* from ['"]\.\/(.+)['"];$/gm;

@@ -8,9 +8,10 @@
  * - In the blob's own file, which holds the blocks, then their checksums, then a trailer. The checksums are salted with
  *   the blob's id, the block's position and the cluster's id, so that a block in the wrong place fails its check.
  * - In the journal's segments, if the bytes arrived in the log as out-of-line values (kept-segments.ts). The blocks
- *   that arrived in one log entry form a "run". If the blob also has its own file, that file holds the first blocks,
- *   and the runs hold the rest. A copy with runs grows with the log, and has gaps if this scribe has skipped a part of
- *   the log.
+ *   that arrived in one log entry form a "run". Later entries may add further runs. The copy has gaps if this scribe
+ *   has skipped a part of the log.
+ *
+ * If a blob lies in both places, its own file holds the first blocks, and the runs hold the rest.
  *
  * object-store.ts adds the metadata of snapshots and bundles. folder.ts manages the folder and its small files,
  * new-file.ts writes a file atomically, and open-files.ts caches the files that are open for reading.
@@ -96,9 +97,9 @@ class Copy {
 export type Finish = (id: BlobId) => Promise<void>;
 
 /**
- * The parts of `BlobFiles` that must exist only once for each disk. That matters most for `KeptSegments`. An instance
- * of it deletes a kept segment unless it knows of a data blob in that segment. A second instance would therefore delete
- * the data blobs that only the first instance knows. The constructor does no I/O.
+ * The parts of `BlobFiles` that must exist only once for each disk. That matters most for `KeptSegments`, which deletes
+ * a kept segment when it knows of no data blob in it. With two instances, one would delete segments that hold data
+ * blobs known only to the other. The constructor does no I/O.
  */
 export class BlobDisk {
   readonly folder: BlobFolder;
@@ -122,7 +123,8 @@ export class BlobFiles {
   readonly #copies = new Map<BlobId, Copy>();
   readonly #open: OpenFiles;
   /**
-   * Limits concurrent reads. Each may need a file descriptor, and Node.js has only four threads for file I/O anyway.
+   * Limits concurrent reads, because each may need a file descriptor. Node.js has only four threads for file I/O, so
+   * many more reads at once would not be faster.
    */
   readonly #reading = new Semaphore(8);
   /** For each blob whose file is being replaced: a promise that resolves when the replacement has ended. */
@@ -354,9 +356,10 @@ export class BlobFiles {
   }
 
   /**
-   * Fills `rest` from its start with the blob's blocks from number `block` on. Stops early at the end of the run or of
-   * the blob's own file, and at the end of a group of TABLE_BLOCKS blocks, whose checksums are read together. Resolves
-   * with the number of blocks read, which is 0 if the copy does not have `block`.
+   * Reads blocks of the blob into the start of `rest`, beginning with block number `block`. Resolves with the number of
+   * blocks read, which is 0 if the copy does not have `block`. The read may stop before `rest` is full:
+   * - at the end of the blob's own file, or of a run;
+   * - at the end of a group of TABLE_BLOCKS blocks, because only one group's checksums are read.
    */
   async #readSome(id: BlobId, copy: Copy, block: number, rest: Piece): Promise<number> {
     const run =

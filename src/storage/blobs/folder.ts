@@ -2,8 +2,8 @@
  * Manages the folder `blobs` beside a journal. The journal's lock protects this folder too. Apart from the blobs, it
  * holds:
  * - Small metadata files. Each has two copies of its content, so that it survives damage to one of them.
- * - The reserve: a file that only occupies space. A full disk is freed by dropping the start of the log. That first
- *   needs room for a new snapshot, so the snapshot gets the reserve's space.
+ * - The reserve: a file that only occupies space. To free a full disk, a scribe drops the start of its log, but it must
+ *   first store a new snapshot. The reserve provides the space for that snapshot.
  *
  * docs/internals/disk-format.md describes the formats.
  */
@@ -101,8 +101,8 @@ export class BlobFolder {
 
   /**
    * Tries to resize the reserve to `bytes`. Resolves with true on success, and with false if the disk has no room.
-   * Any other error says nothing about the space, so the call then resolves with the same result as the previous call.
-   * To know for sure whether the resize has succeeded, read `reservedBytes`.
+   * After any other error, it is unknown whether there is room, so the call repeats the previous call's result. To know
+   * for sure whether the resize has succeeded, read `reservedBytes`.
    */
   reserve(bytes: number): Promise<boolean> {
     const resize = async (): Promise<void> => {

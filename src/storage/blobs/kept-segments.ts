@@ -3,7 +3,7 @@
  * part of the log. To avoid writing them twice, they stay where the journal wrote them, and their segment is kept even
  * after its log entries have been dropped. This takes three steps for a segment N:
  * 1. `hold` creates an empty file `kept-N.log`. When the journal no longer needs the segment, it sees that file, and
- *    renames the segment to that name instead of reusing it. The segment thus replaces the empty file.
+ *    renames the segment to `kept-N.log` instead of reusing it. The segment thus replaces the empty file.
  * 2. `save` writes the file `N.index`, which lists the values in the segment. Until then, only the log has that list.
  * 3. `sweep` deletes both files once none of the values is needed any more.
  *
@@ -26,7 +26,7 @@ import type { OpenFiles } from './open-files.ts';
  * A run is the part of a data blob that arrived in one log entry.
  * - `index`: the index of that entry.
  * - `block`, `blocks`: the number of the run's first block in the data blob, and how many blocks the run has.
- * - `segment`, `position`: the journal segment and the byte offset at which the blocks lie. Their checksums follow.
+ * - `segment`, `position`: the journal segment and the byte offset of the blocks. Checksums lie right after the blocks.
  */
 const RUN = struct({ dataBlob: u64, block: u32, blocks: u32, index: u64, segment: u32, position: u32 });
 export type Run = ValueOf<typeof RUN>;
@@ -92,8 +92,9 @@ export class KeptSegments {
   }
 
   /**
-   * Reads the index files among the file names `names`, without changing anything on the disk. `takes` is called for
-   * each saved run, and returns whether the run is still needed.
+   * Reads the segments' index files, without changing anything on the disk.
+   * @param names The names of the files in the folder.
+   * @param takes Is called for each saved run, and returns whether the run is still needed.
    */
   async load(names: readonly string[], takes: (run: Run) => boolean): Promise<void> {
     for (const segment of numbersIn(names, /^([\da-f]{16})\.index$/)) {
@@ -107,8 +108,8 @@ export class KeptSegments {
   }
 
   /**
-   * Keeps the journal from reusing a segment, provided that the journal has not released it yet. Call `add` before the
-   * next `sweep`, because `sweep` ends the hold on any segment that has no runs.
+   * Keeps the journal from reusing a segment. This works only while the journal still uses the segment. Call `add`
+   * before the next `sweep`, because `sweep` ends the hold on any segment that has no runs.
    */
   async hold(segment: number): Promise<void> {
     if (this.#segments.get(segment)?.isSaved === false) return;
@@ -184,8 +185,8 @@ export class KeptSegments {
 
   /**
    * Chooses the segments to compact, the most wasteful first, and returns the ids of the data blobs in each. Returns an
-   * empty list while the kept segments as a whole stay within MAX_SPACE_FACTOR and MAX_RUNS. It uses the file sizes
-   * that the last `sweep` has read.
+   * empty list while the kept segments as a whole stay within MAX_SPACE_FACTOR and MAX_RUNS. The file sizes are those
+   * known as of the last `sweep`.
    */
   victims(): number[][] {
     const kept = [...this.#segments.values()].filter(({ keptBytes, runs }) => keptBytes > 0 && runs.length > 0);

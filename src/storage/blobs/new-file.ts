@@ -12,7 +12,7 @@ import { ALIGNMENT, alignedIn, refusesDirectIo } from './open-files.ts';
 
 /**
  * A new file is fsynced every time this many bytes have been written. An fsync of the journal may have to wait for all
- * pending writes on the disk, so a large backlog here would delay appends.
+ * pending writes on the disk, so many unsynced bytes in this file would delay appends to the log.
  */
 const MAX_UNSYNCED_BYTES = 2 * 1024 * 1024;
 /** Size of the stage: the aligned buffer in which bytes are collected, and which is written when it is full. */
@@ -105,7 +105,8 @@ export class NewFile {
   }
 
   /**
-   * Writes the first `length` bytes of the stage with direct I/O. Resolves with the bytes written; 0 if unsupported.
+   * Writes the first `length` bytes of the stage with direct I/O. Resolves with the number of bytes written, which is 0
+   * if direct I/O is not supported.
    */
   async #writeDirectly(length: number): Promise<number> {
     if (length === 0 || !this.#hasDirectIo) return 0;

@@ -121,9 +121,9 @@ export class ObjectStore {
   }
 
   /**
-   * Stores an object, and resolves when it is durable. If the object already exists, its blob is replaced, and the
-   * later of the two verifications is kept. Rejects with BAD_SNAPSHOT if the size in the label does not match the
-   * number of blocks. Also passes on the errors of `pieces` and of the file system.
+   * Stores an object, and resolves when it is durable. If the object already exists, its blob is replaced, but its
+   * label is replaced only if the new label has a later verification. Rejects with BAD_SNAPSHOT if the size in the
+   * label does not match the number of blocks. Also passes on the errors of `pieces` and of the file system.
    * @param labelOf - Returns the object's label. It is called after the last piece has arrived.
    */
   store(kind: ObjectKind, pieces: Pieces, labelOf: () => Label): Promise<void> {
@@ -178,8 +178,8 @@ export class ObjectStore {
   }
 
   /**
-   * Writes the object's label, and then drops the unverified snapshots that are superseded. If the object already has a
-   * label, this happens only if `object` has a later verification than that label.
+   * Writes the object's label, and then drops the unverified snapshots that are superseded. Does nothing if a label is
+   * already stored, unless `object` has a later verification than the stored label.
    */
   async #label(object: StoredObject): Promise<void> {
     const known = this.#objects.get(object.id);

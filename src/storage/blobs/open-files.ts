@@ -1,7 +1,7 @@
 /**
- * A small cache of open files for reading blobs. The files are read with direct I/O, for two reasons. A reader that
- * catches up on old data would otherwise fill the page cache. And the kernel's read-ahead would be wasted, because the
- * reader may fetch its next range from another scribe.
+ * A small cache of open files for reading blobs. The files are read with direct I/O, which avoids two problems:
+ * - A reader that catches up on old data would fill the page cache.
+ * - The kernel's read-ahead would be wasted, because the reader may fetch its next range from another scribe.
  */
 import { constants, type FileHandle, open } from 'node:fs/promises';
 import { getSystemErrorName } from 'node:util';
@@ -107,7 +107,7 @@ export class OpenFiles {
       return await read(file);
     } catch (error) {
       void this.close(paths[0]);
-      // A device with larger sectors may accept some direct reads and refuse others, so any read can need the fallback.
+      // Fall back even if earlier direct reads succeeded: a device with sectors above ALIGNMENT refuses only some.
       if (flags === constants.O_RDONLY || !refusesDirectIo(error)) throw error;
       return await this.use(paths, read, constants.O_RDONLY);
     } finally {

@@ -59,19 +59,20 @@ export const commonAnswers = (all: readonly Contender[]): Answer[][] =>
     .filter(({ length }) => length === all.length);
 
 /**
- * The regression check (`failuresOf`) requires each answer to reach a share of the baseline's answer, such as 0.9. If
- * the two confidence intervals overlap, the difference may be noise, so the required share is multiplied by this
- * factor: 0.9 becomes 0.45. The factor is not 0, which would let every overlap pass, because a single stall can make a
- * confidence interval so wide that it overlaps any other.
+ * Makes the regression check (`failuresOf`) more lenient for a difference that may be noise. The check requires each
+ * answer to reach a share of the baseline's answer, such as 0.9. If the two confidence intervals overlap, that share is
+ * multiplied by this factor: 0.9 becomes 0.45. An overlap must not excuse every difference, because a single stall can
+ * make a confidence interval so wide that it overlaps any other.
  */
 const EXCUSED = 0.5;
 
 const workOf = ({ run }: Contender): string => `${run.steps[0]!.load.workload} (${run.steps[0]!.load.mode})`;
 
 /**
- * The regression check. Returns a message for each failure, or an empty list if all runs pass. A run fails if it is
- * inconclusive, or if it measured another workload than the baseline. It also fails if one of its answers is less than
- * `share` (0 to 1) times as good as the baseline's.
+ * The regression check. Returns a message for each failure, or an empty list if all runs pass. A run fails if:
+ * - it is inconclusive, or a server stopped answering or leading during the run;
+ * - it measured another workload than the baseline;
+ * - one of its answers is missing, or is less than `share` (0 to 1) times as good as the baseline's.
  */
 export const failuresOf = (all: readonly Contender[], share: number): string[] =>
   all.flatMap((contender) => {

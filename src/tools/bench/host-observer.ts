@@ -44,9 +44,9 @@ export async function observe(contacts: Contacts, names: HostNames, isEmbedded: 
   async function read(id: string, address: string, roles: Reading['roles']): Promise<Reading[]> {
     const peer = peers.at([address])[0]!;
     const asked = askUsage(peer).finally(() => tried.add(address));
-    // If an earlier request to this scribe has ended and the link is still not open, the scribe is probably down. Do
-    // not wait for it, because that would delay each load of the benchmark. The request continues in the background,
-    // and reconnects if it can.
+    // Do not wait for a scribe that is probably down, because that would delay each load of the benchmark. A scribe is
+    // probably down if it was tried before and its link is not open. The request still runs in the background, and
+    // reopens the link if it can.
     const usage = roles[0] === 'scribe' && tried.has(address) && !peer.isOpen ? null : await asked;
     if (roles.includes('leader') && usage?.leadingTerm === undefined)
       leader = await findLeader(contacts).catch(() => leader);

@@ -18,8 +18,8 @@ const bandwidthOf = (link: LinkStats | null | undefined): string =>
 export const ALONE = ['disk p50', 'disk p99', 'disk bandwidth', 'round trip', 'link bandwidth'];
 
 /**
- * Returns a cell for each column of ALONE. A commit waits only for the fastest scribes that form a commit quorum, so
- * each cell shows the value of the slowest of those. With a commit quorum of two, that is the second fastest scribe.
+ * Returns a cell for each column of ALONE. Each cell shows the value of the scribe that completes a commit quorum,
+ * because a commit waits for that scribe. With a commit quorum of two, it is the second fastest scribe.
  */
 export const quorumCells = (hardware: Hardware): string[] => [
   shown(quorumDisk(hardware, 'p50Micros'), formatMicros),

@@ -56,24 +56,24 @@ export const BUSY = 0.85;
 /** A thread that runs for this share of the time effectively has its own core, so more cores would not help it. */
 const OWN_CORE = 0.75;
 /**
- * A host's processors are contended if its threads wait for a processor for this share of the time. The shares of all
- * threads are added up, together with the share that the hypervisor took.
+ * Busy processors count as contended if the host's threads wait for them for this share of the time. The figure that is
+ * compared is a sum: the waiting share of each thread that handles calls, plus the share that the hypervisor took.
  */
 const CONTENDED = 0.4;
 /**
- * A leader may hold back writes so that a snapshot can keep up, and a CPU quota may hold back a thread. Either counts
- * as the limit if it takes at least this share of the time, because it then ruins the p99.
+ * The share of the time for which work must be held back to count as the limit. Such delays ruin the p99. The threshold
+ * applies to a leader that delays writes so that a snapshot can keep up, and to a thread that a CPU quota stops.
  */
 const HELD = 0.15;
 /**
- * A disk or link counts as saturated if its traffic is between `from` and `to` times its measured bandwidth. More
- * traffic than that shows that the measurement was wrong, so nothing is concluded.
+ * A disk or link counts as saturated if its traffic is between `from` and `to` times its bandwidth alone. Traffic above
+ * `to` shows that the bandwidth was measured wrongly, so nothing is concluded.
  */
 const FULL = { from: 0.7, to: 1.6 };
 /**
- * A disk or link counts as the limit if its latency is at least this share of a call's latency. The share is this low
- * because a call often waits for two writes: the one in progress, and then its own. So even if the disk is the limit,
- * one write may take only half as long as the call.
+ * A disk or link counts as the limit if its latency is at least this share of a call's latency. The share is below one
+ * half because a call often waits for two writes: the one in progress, and then its own. So even if the disk is the
+ * limit, one write may take only half as long as the call.
  */
 const DOMINANT = 0.4;
 /** A disk stall explains a p99 latency if the stall lasted longer than this share of the p99. */
@@ -91,8 +91,8 @@ const useOf = ({ utilization }: Measured, scribe: ScribeHardware): Utilization |
   utilization.find(({ id, roles }) => id === scribe.id && roles.includes('scribe'));
 
 /**
- * Returns the threads of a process that handle calls. Others, such as those of snapshots or the JIT compiler, are left
- * out. The threads are chosen by role, because the process of a node has both a scribe's and a worker's threads.
+ * Returns those threads of a process that handle calls, and not, for example, the threads for snapshots or the JIT
+ * compiler. The choice depends on the role, because the process of a node has both a scribe's and a worker's threads.
  */
 function threadsOnWritePath({ threads, roles }: Utilization): ThreadUse[] {
   const ofRole: string[] = roles[0] === 'scribe' ? ['fast path', 'writer', 'reader'] : [THREAD_NAMES.machine];
@@ -129,8 +129,8 @@ const isSaturated = ({ running, waiting }: ThreadUse): boolean => running + wait
 const isStarved = ({ running, waiting }: ThreadUse): boolean => waiting >= Math.max(HELD, 3 * running);
 
 /**
- * Returns a limit for each thread for which `isUsedUp` is true, by default each thread that hardly ever slept. Skips a
- * thread that was mostly held up by contention for the host's processors, which `fullProcessors` reports.
+ * Returns a limit for each thread for which `isUsedUp` is true, by default each thread that hardly ever slept. A thread
+ * is skipped if it was mostly held up by contention for the host's processors. `fullProcessors` reports that case.
  */
 function saturatedThreads(step: Measured, process: Utilization, isUsedUp = isSaturated): Limit[] {
   const { id, host, roles } = process;
@@ -200,9 +200,9 @@ function fullBandwidths(step: Measured, hardware: Hardware): Limit[] {
 function partsOfCall(step: Measured, hardware: Hardware) {
   const { load, result, utilization } = step;
   const stages = utilization.find(({ roles }) => roles.includes('leader'))?.stages;
-  // A call's latency is counted from when the call was due, and its service time from when it was sent. The two differ
-  // if most callers are busy, because a due call then waits for a free caller. That wait is a symptom of the bottleneck
-  // and not its cause. So use the service time if more than half of the callers are busy (`inFlight`).
+  // A call's latency is counted from when the call was due, and its service time from when it was sent. If most callers
+  // are busy, the latency also includes a wait for a free caller, which is a symptom of the bottleneck and not its
+  // cause. So use the service time if the number of busy callers (`inFlight`) is more than half of all callers.
   const inFlight = ((result.throughput / load.batch) * result.serviceMicros.p50) / 1e6;
   const { p50 } = inFlight > load.outstanding / 2 ? result.serviceMicros : result.latencyMicros;
   // In a closed loop with many callers, derive the mean latency from the throughput. Unlike p50, the mean includes
@@ -276,9 +276,10 @@ export function limitOf(step: Measured, hardware: Hardware): Limit {
 /**
  * Explains why a load at a fixed rate missed its latency goal.
  *
- * The general analysis in `step.limit` can mislead here, for two reasons. First, it describes the median call, which
- * explains nothing if only the slowest calls missed the goal. Second, busy threads mean little far below the peak
- * throughput: a thread with spare time just processes more and smaller batches, so it looks busy at any rate.
+ * The general analysis in `step.limit` can mislead here, for two reasons:
+ * - It describes the median call, and so explains nothing if only the slowest calls missed the goal.
+ * - It may blame a busy thread even far below the peak throughput. But a thread with spare time just processes more
+ *   and smaller batches, so it looks busy at any rate of calls.
  * @param step The load that missed the goal.
  * @param closed A closed-loop load of the same calls, which shows the peak throughput.
  * @param p99Micros The goal for the p99 latency.

@@ -20,13 +20,13 @@ export interface Outlier {
 }
 
 /**
- * A second is an outlier if its longest call took more than this many times as long as the longest call of a typical
- * second. A second is also an outlier if it had fewer than half of the typical number of writes.
+ * A second is an outlier if its longest call is more than SLOWER times as long as the longest call of a typical second.
+ * It is also an outlier if it had fewer than half of the typical number of writes.
  */
 const SLOWER = 4;
 /** Other programs are mentioned if their share of the processors exceeds their typical share by this much. */
 const MORE_SHARE = 0.15;
-/** Events up to this long after an outlier are mentioned, because a snapshot is reported only when it is finished. */
+/** Events count for an outlier up to this many seconds after it, because a snapshot is reported only at its end. */
 const EVENT_SECONDS = 2;
 
 const typical = <T>(all: readonly T[], metric: (item: T) => number): number => median(all.map(metric)) ?? 0;
@@ -42,8 +42,8 @@ function seenIn(
   const first = Math.max(0, from - 1);
   const during = samples.slice(first, to);
   const max = (metric: (second: SystemSample) => number): number => Math.max(0, ...during.map(metric));
-  // Only the duration of the load's slowest disk write is known, not when it happened. So mention that write only for
-  // the outlier that contains the load's slowest call.
+  // The report says how long the slowest disk write took, but not when it happened. So mention that write only for the
+  // outlier that contains the load's slowest call.
   const isLongest = result.perSecond.every(({ maxMicros }) => maxMicros <= longestMicros);
   const fsyncMicros = Math.max(0, ...utilization.map(({ stages }) => stages.fsync.maxMicros));
   const blockedMicros = max((second) => second.blockedMicros);

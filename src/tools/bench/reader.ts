@@ -72,8 +72,8 @@ export class Reader {
     const unseen = this.#due.size;
     for (const last of this.#due.keys()) this.#record(last);
     const stats = { latencyMicros: this.#latencies.summary(), unseen, error: this.#error };
-    // If calls are missing, stop reading permanently. The next load reuses the sequence numbers, so late entries would
-    // be mistaken for entries of that load.
+    // If some calls never reached the reader, stop reading permanently. The next load reuses the sequence numbers, so
+    // a late entry of this load would be mistaken for an entry of the next one.
     if (unseen > 0) this.#error ??= 'DEADLINE_EXCEEDED';
     this.#latencies.reset();
     this.#startMillis = Number.POSITIVE_INFINITY;

@@ -112,9 +112,10 @@ export const failedCalls = ({ errors }: Recorded): number => sum(Object.values(e
  * rate. Always false for a closed loop.
  *
  * A stall at the very end of a load can cost more than 5 % of the throughput, even if the system is not overloaded. So
- * 80 % of the rate is enough if the median latency is below 2.5 % of the load's duration. A system that is really 5 %
- * too slow cannot pass this second test, because its backlog keeps growing. Halfway through a load of 10 s, it is
- * 0.25 s behind, so its median latency is 2.5 % of the duration.
+ * there is a second way to pass: 80 % of the rate, with a median latency below 2.5 % of the load's duration.
+ *
+ * A system that is 5 % too slow all the time cannot pass that way, because its backlog keeps growing. In a load of
+ * 10 s, the median call comes after 5 s. The system is then 0.25 s behind, which is 2.5 % of the duration.
  */
 export const isKeptUp = ({ load: { rate, batch }, result }: BenchReport): boolean =>
   rate !== null &&

@@ -1,6 +1,6 @@
 /**
- * Builds the tables of a benchmark run for the terminal and the HTML page. Rates and latencies are also shown relative
- * to the raw disk, as it was measured before the load. A "step" is one measured load of the run.
+ * Builds the tables of a benchmark run for the terminal and the HTML page. A "step" is one measured load of the run.
+ * The columns "× disk" compare a step's rate and latency with those of the raw disk, which was measured beforehand.
  */
 
 import { formatCount, formatCounted, formatMicros } from '../../base/format.ts';

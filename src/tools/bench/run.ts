@@ -35,8 +35,8 @@ export interface BenchRun {
   /** Every measured load, in chronological order. */
   readonly steps: BenchReport[];
   /**
-   * The same loads measured on other stores, such as etcd. Each of these reports repeats one of `steps`. The `load`
-   * fields of the two are equal except for `mode`, which names the store.
+   * The same loads measured on other stores, such as etcd. Each report here repeats one report in `steps`, and has the
+   * same `load`, except that `load.mode` names the other store.
    */
   readonly others: BenchReport[];
   /** The p99 latency goal. Present only if the run searched for the highest rate. */

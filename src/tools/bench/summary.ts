@@ -33,7 +33,7 @@ const CROWDED = 0.2;
 const STOLEN = 0.05;
 /** Loads that reach this share of the highest throughput count as equally fast. */
 const AS_FAST = 0.95;
-/** The report warns of noise if an answer's confidence interval ends at this multiple of its lower end, or higher. */
+/** The report warns of noise if the upper end of an answer's confidence interval is this many times the lower end. */
 const AGREEING = 1.2;
 /**
  * The report warns of a disk that is this many times slower than the disk for which commits wait. With a commit quorum
@@ -189,9 +189,9 @@ export const crowdingOf = (share: number): string[] =>
     : [`Other programs used ${formatShare(share)} of the processors. Measure again when it is quiet.`];
 
 /**
- * Warns if the hypervisor took much processor time (steal time). Checks the loads from which the answers come, and also
- * all other loads that ran for at least MIN_RANGE_SECONDS. The others matter in a search for the highest rate: if steal
- * time makes one of them miss the latency goal, the search reports too low a rate.
+ * Warns if the hypervisor took much processor time (steal time) during a load. Checks the loads from which the answers
+ * come, and all others that ran for at least MIN_RANGE_SECONDS. Those others matter in a search for the highest rate:
+ * if steal time makes one of them miss the latency goal, the search reports too low a rate.
  */
 function stealTimeOf(run: BenchRun): string[] {
   const long = run.steps.filter(({ result }) => result.seconds >= MIN_RANGE_SECONDS);
@@ -205,8 +205,8 @@ function stealTimeOf(run: BenchRun): string[] {
 /** Returns all warnings about conditions that may have distorted the run's results. */
 export function warningsOf(run: BenchRun): string[] {
   const { steps, hardware, answers } = run;
-  // Skip loads on servers that `bench` did not start, for which `cpuSecondsPerMillion` is null. The processor time of
-  // such servers would be counted as that of other programs.
+  // Skip loads whose servers `bench` did not start, because the processor time of those servers would count as that of
+  // other programs. Such loads have no `cpuSecondsPerMillion`.
   const samples = steps.flatMap((step) => (step.cpuSecondsPerMillion === null ? [] : step.samples));
   const others = median(samples.map(({ othersShare }) => othersShare)) ?? 0;
   const needed = quorumDisk(hardware, 'p50Micros') ?? Number.POSITIVE_INFINITY;

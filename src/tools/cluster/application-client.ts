@@ -17,7 +17,7 @@ export type Method = 'propose' | 'proposeBatch' | 'proposeEncoded' | 'read' | 'r
 /** An application's answer to one call: the return value or the error. */
 export interface Outcome {
   readonly value?: object;
-  /** The results of a batch. Some may be errors, which would lose their codes if they were serialized in `value`. */
+  /** The results of a batch. They are sent apart from `value`, because errors among them would lose their codes. */
   readonly results?: readonly (Uint8Array | EncodedError)[];
   readonly error?: EncodedError;
 }
@@ -58,7 +58,8 @@ export function applicationClient(addresses: readonly string[], answered: () => 
   const caller =
     (method: Method) =>
     async (input: unknown, { signal, ...options }: CallOptions = {}): Promise<never> => {
-      // Serialize before the first await, because the caller may then reuse the memory of an out-of-line value.
+      // Serialize before the first await. Once this function has returned its promise, the caller may reuse the memory
+      // of an out-of-line value.
       const call = serialize([input, options]);
       const end = performance.now() + (options.deadlineMillis ?? DEFAULT_DEADLINE_MILLIS);
       for (; !isClosed; await pause(RETRY_MILLIS)) {
@@ -69,8 +70,8 @@ export function applicationClient(addresses: readonly string[], answered: () => 
           return (await attempt(method, call, deadlineMillis, signal)) as never;
         } catch (cause) {
           if (!isScriptoriumError(cause) || !GONE.includes(cause.code)) throw cause;
-          // The call may have been executed, so do not retry it. Report CONNECTION_LOST even if the node's error was
-          // CLOSED, which the caller would take to mean that this client has been closed.
+          // The call may have been executed, so do not retry it. Always report CONNECTION_LOST: if the node's CLOSED
+          // were passed on, the caller would think that this client has been closed.
           if (cause.outcome !== 'not-executed') throw new ScriptoriumError('CONNECTION_LOST', cause.message, { cause });
         }
       }

@@ -2,8 +2,8 @@
  * Lets a test shift a server's wall clock. Node loads this module with `--import`, before the server's program.
  *
  * SIGUSR2 moves `Date.now` an hour ahead, and the next SIGUSR2 moves it back. If the module's URL has the query
- * `?shared=FILE`, the clock is also ahead by the number of milliseconds in that file. Many servers can share the file,
- * so that their clocks move together and keep the shift after a restart.
+ * `?shared=FILE`, the number of milliseconds in that file is added to `Date.now` as well. Many servers can share the
+ * file, so that their clocks move together and keep the shift after a restart.
  */
 import { readFileSync, watchFile } from 'node:fs';
 import { isMainThread } from 'node:worker_threads';

@@ -59,8 +59,8 @@ export interface ClusterOptions extends Omit<ServerOptions, 'machine' | 'foregro
 }
 
 /**
- * How long `losePower` lets the disks hang before it cuts their power. No fsync completes in this time. This exposes a
- * faulty server that does not wait for the fsync: it goes on acknowledging writes, and the power cut then loses them.
+ * How long `losePower` lets the disks hang before it cuts their power. No fsync completes in this time. That exposes a
+ * faulty server that acknowledges writes without waiting for the fsync, because the power cut then loses those writes.
  */
 const STALL_MILLIS = 250;
 
@@ -246,9 +246,9 @@ export class Cluster extends LocalCluster {
   }
 
   /**
-   * Cuts the power of these scribes: they are killed, and lose their unsynced writes. `share` is the fraction of the
-   * unsynced sectors that survives, from 0 to 1. The disks hang for a moment first, which exposes a scribe that
-   * acknowledges writes before its fsync has completed.
+   * Cuts the power of these scribes: they are killed, and lose their unsynced writes. Their disks first hang for
+   * STALL_MILLIS.
+   * @param share The fraction of the unsynced sectors that survives, from 0 to 1.
    */
   async losePower(ids: readonly string[], share: number): Promise<void> {
     this.setDisks(ids, 'frozen');
@@ -295,8 +295,8 @@ export class Cluster extends LocalCluster {
   }
 
   /**
-   * Starts all servers, and waits until all workers follow the same leader. Waiting for any leader is not enough: two
-   * workers that start together may both become candidates, and the first leader then lasts only a moment.
+   * Starts all servers, and waits until all workers follow the same leader. The first leader alone proves too little:
+   * two workers that start together may both become candidates, and the first to win then leads only for a moment.
    */
   protected async form(): Promise<void> {
     await this.startAll();

@@ -1,8 +1,8 @@
 /**
  * The "lazy disk": a FUSE file system that simulates power loss and other disk faults. Killing a process does not show
- * whether it syncs correctly, because the kernel still writes its data back. This file system keeps written data in
- * memory until an fsync, and can discard the unsynced data on command. Synced data goes to a directory of the real
- * disk. Only data can be lost: creating, renaming and truncating a file take effect at once.
+ * whether it syncs correctly, because the kernel still writes the process's unsynced data to disk. This file system
+ * keeps written data in memory until an fsync, and can discard the unsynced data on command. Synced data goes to a
+ * directory of the real disk. Only writes can be lost: creating, renaming or truncating a file is durable at once.
  *
  * lazy-disk.ts runs this program as a child process. The program serves one FUSE request at a time. It reads the
  * request from the buffer `request`, and builds the reply in the buffer `answer` (both from fuse.ts).

@@ -208,8 +208,8 @@ const DEFAULT_BASE_PORT = 7100;
 const DEFAULT_SCRIBES = 3;
 const FIRST_WORKER_PORT = 20;
 /**
- * Ports are given as offsets from the base port. Each worker has a range of PORT_STEP ports, from 20 on. The admin
- * ports of the scribes are in unused places of those ranges: 25 for the first scribe, 35 for the second, and so on.
+ * Like FIRST_WORKER_PORT, this is an offset from the base port. Each worker has PORT_STEP offsets (20 to 29, 30 to
+ * 39 …), and uses at most the first five. The scribes' admin ports are in the gaps: at 25, 35, and so on.
  */
 const FIRST_SCRIBE_ADMIN_PORT = 25;
 const PORT_STEP = 10;

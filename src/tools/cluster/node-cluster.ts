@@ -23,7 +23,7 @@ interface NodeClusterOptions extends Pick<ClusterOptions, 'machine' | 'lazyDisk'
 }
 
 const NODES = 3;
-/** How long a blank node may take to rejoin. Late in a run, copying the log and data blobs under load takes minutes. */
+/** How long a blank node may take to rejoin. It must copy the log and data blobs, which can take minutes under load. */
 const JOIN_MILLIS = 600_000;
 const program = join(import.meta.dirname, 'node-main.js');
 

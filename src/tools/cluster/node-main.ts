@@ -59,6 +59,6 @@ const server = createServer({ keepAliveTimeout: 0 }, (request, response) => {
   );
 });
 await listen(server, '127.0.0.1', http);
-// Report readiness only once the scribe runs, so that a scribe that refuses its directory makes the start fail.
+// Report readiness only once the scribe runs. If the scribe refuses its directory, the start of this program must fail.
 await until('the scribe to run', async () => (await node.status()).scribe ?? undefined);
 process.send!('ready');

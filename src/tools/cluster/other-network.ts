@@ -3,8 +3,8 @@
  * server's program. The query string of the module's URL maps the ports: with `?7101=8101&7102=8102`, a connection to
  * port 7101 goes to 8101. Connections to ports that are not listed fail.
  *
- * The stress test uses this to run a copy of a cluster. The copy's log still names the addresses of the original. With
- * this module the copy cannot reach the original. A network namespace would do the same, but needs root privileges.
+ * The stress test uses this to run a copy of a cluster. The copy's log still names the addresses of the original
+ * cluster, which the copy must not reach. A network namespace would also isolate the copy, but needs root privileges.
  */
 import { syncBuiltinESMExports } from 'node:module';
 import net from 'node:net';

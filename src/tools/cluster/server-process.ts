@@ -29,8 +29,8 @@ export interface ProcessOptions {
   /** A command prefix that execs the server in another environment, such as a network namespace. */
   readonly within?: readonly string[];
   /**
-   * If true, the server shares the caller's terminal. The caller must then stop the server itself, also when a signal
-   * interrupts the caller. If false, this process kills the server on exit, which also ends a server that hangs.
+   * If true, the server shares the terminal of this process. The caller must then stop the server itself, also after
+   * SIGINT or SIGTERM. If false, this process kills the server with SIGKILL when this process exits.
    */
   readonly foreground?: boolean | undefined;
 }

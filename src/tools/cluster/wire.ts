@@ -18,7 +18,7 @@ export class Wire extends Transform {
   /** The time at which the last accepted byte will have been sent, given the bandwidth limit. Excludes the delay. */
   #sentBy = 0;
   #held = false;
-  /** Lets the sender write its next piece. It is stored here while the wire is held, and `release` calls it. */
+  /** The callback that lets the sender write its next piece. It waits here while the wire is held, until `release`. */
   #goOn: (() => void) | null = null;
   #ended: TransformCallback | null = null;
   #timer: NodeJS.Timeout | null = null;

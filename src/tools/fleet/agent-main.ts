@@ -10,9 +10,9 @@ import type { Questions, Target } from './agent.ts';
 const TIMEOUT_MILLIS = 4000;
 
 /**
- * Connects to another host's test listener. Resolves to null if the listener sends `greeting`, and otherwise to the
- * reason for the failure. The greeting proves that the right host answered: an unrelated computer on another private
- * network may have the same address.
+ * Connects to a port that the agent on another host has opened for the request `listen`. Resolves to null if that port
+ * sends `greeting`, and otherwise to the reason for the failure. The greeting proves that the right host answered: an
+ * unrelated computer on another private network may have the same address.
  */
 function whyNotReached({ host, port, greeting }: Target): Promise<string | null> {
   return new Promise((resolve) => {

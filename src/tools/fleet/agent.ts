@@ -1,8 +1,8 @@
 /**
- * Runs checks and other requests ("questions") on a host of a fleet, because the operator's machine may not be able to
- * reach the cluster's ports. `ask` starts the program in agent-main.ts on the host over ssh, and parses its answer.
+ * Runs checks and other requests ("questions") on a host of a fleet. They run there because the operator's machine may
+ * be unable to reach the cluster's ports. `ask` starts the agent (agent-main.ts) over ssh, and parses its answer.
  *
- * The host may run another version of that program, so you may add questions but must never change an existing one.
+ * The host may have another version of the agent, so you may add questions but must never change an existing one.
  */
 import { ScriptoriumError } from '../../base/errors.ts';
 import type { Restored } from '../../ops/operator/archive/restore.ts';

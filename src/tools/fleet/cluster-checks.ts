@@ -1,6 +1,6 @@
 /**
- * Checks of a running cluster that the `fleet` commands run on one of its hosts, inside agent-main.ts. The current
- * directory is the fleet's folder on that host, which holds `cluster.json` and the certificates in `tls`.
+ * Checks a running cluster for the `fleet` commands. This code runs on one of the cluster's hosts, in agent-main.ts.
+ * The current directory is the fleet's folder on that host, which holds `cluster.json` and the certificates in `tls`.
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
@@ -35,8 +35,8 @@ export async function untilAnswers(address: string): Promise<null> {
 }
 
 /**
- * Waits until the cluster has no serious alarm and all workers answer, and then resolves to null. After `waitMillis`,
- * resolves to a description of the first problem that remains.
+ * Waits until the cluster has no serious alarm and all workers answer, and then resolves to null. If problems remain
+ * after `waitMillis`, resolves to a description of the first one.
  */
 export async function whyNotHealthy(workers: readonly string[], waitMillis: number): Promise<string | null> {
   const access = await contactsWith(workers);

@@ -39,9 +39,9 @@ const removeUnits = (fleet: Fleet, host: Host): readonly string[] =>
 /**
  * Returns shell code that kills all processes of the fleet. Their data is about to be deleted, so SIGKILL does no harm.
  *
- * The script finds the processes by searching their environments for `NAME=value`: PROCESS_MARK and the fleet's id.
- * `sudo` copies the script's text into the script's own environment, so a script that contained this string would kill
- * itself. The name and the value are therefore quoted separately, which keeps that exact string out of the text.
+ * The script kills every process whose environment contains `NAME=value`, where NAME is PROCESS_MARK and the value is
+ * the fleet's id. The script's own text must not contain that string: `sudo` copies the text into the environment, and
+ * the script would then kill itself. So the name and the value are quoted separately.
  */
 const endProcesses = ({ file }: Fleet): string => sh`unset ${PROCESS_MARK}; tenths=0
   while marked=$(grep -ls ${PROCESS_MARK}=${file.fleetId} /proc/[0-9]*/environ | cut -d / -f 3); [ -n "$marked" ]; do
@@ -60,10 +60,11 @@ const removeFolder = (fleet: Fleet, host: Host): string => sh`if [ -d ${host.roo
   fi`;
 
 /**
- * Returns shell code that fails if a server has ever run on the host, which leaves a `.process` link behind.
+ * Returns shell code that fails if a server has ever run on the host. Every server leaves a `.process` link behind.
  *
- * The check is for a fleet whose phase in `fleet.json` is `preparing`. Such a fleet should have no data, so its removal
- * needs no --yes. But `fleet.json` may be an old copy, or another `fleet up` may have started the servers since.
+ * A fleet whose phase in `fleet.json` is `preparing` should have no data yet, so it can be removed without --yes. This
+ * check guards against an outdated phase: `fleet.json` may be an old copy, or another `fleet up` may have started the
+ * servers in the meantime.
  */
 const refuseIfUsed = (host: Host): string => sh`for record in ${host.path('run')}/*.process; do
     [ ! -L "$record" ] || { echo 'servers have run on this host, so "fleet down" needs --yes' >&2; exit 1; }

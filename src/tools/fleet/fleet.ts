@@ -42,8 +42,11 @@ export interface ServerCommands {
 }
 
 /**
- * Returns the paths of a server's files on its host: its control script, a symbolic link to its release, a symbolic
- * link that identifies its last process, and its log.
+ * Returns the paths of a server's files on its host:
+ * - `script`: the script that starts and stops the server.
+ * - `release`: a symbolic link to the server's release.
+ * - `process`: a symbolic link whose target identifies the server's most recent process.
+ * - `log`: the server's output.
  */
 export const filesOf = ({ host, id }: Server) => ({
   script: host.path('run', `${id}.sh`),

@@ -1,6 +1,6 @@
 /**
- * Runs scripts and programs on one host of a fleet, over ssh. A fleet is a cluster that `fleet up` has installed; it
- * keeps its files on each host in one folder, `root`.
+ * Runs scripts and programs on one host of a fleet, over ssh. A fleet is a cluster that `fleet up` has installed. On
+ * each host, all files of the fleet are in one folder, `root`.
  */
 import { posix } from 'node:path';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
@@ -17,7 +17,7 @@ export const PROCESS_MARK = 'FLEET_OF_SCRIPTORIUM';
 
 /**
  * The scripts in a host's `undo` folder reverse faults that `stress` injected. `fleet down` passes them this argument,
- * which tells them not to restart any server: a restart might fail, and the servers are about to be removed anyway.
+ * so that they restart no server. A restart might fail, and `fleet down` is about to remove the servers anyway.
  */
 export const FOR_REMOVAL = 'for-removal';
 
@@ -80,7 +80,8 @@ export class Host {
 
   /**
    * Runs a script that must succeed, and returns its output. The script stops at the first command that fails, and the
-   * call then rejects with the message "cannot `what`: …".
+   * call then rejects.
+   * @param what The script's task, for the error message, which begins with `cannot ${what}`.
    */
   async must(what: string, script: string, options?: RunOptions): Promise<string> {
     return outputOf(what, await this.run(`set -e; umask 077\n${script}`, options));

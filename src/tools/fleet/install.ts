@@ -31,8 +31,8 @@ export async function makeFolder(fleet: Fleet, host: Host): Promise<void> {
     sh`if [ -w ${fleet.file.directory} ]; then mkdir -p ${root}
       else sudo -n install -d -m 700 -o "$(id -u)" -g "$(id -g)" ${root}; fi`,
   );
-  // Write the marker in a separate script, because `host.must` begins each script by checking that no other user can
-  // modify the folder. That check must run again now: another user may have created the folder just before our `mkdir`.
+  // Write the marker in a second script. `host.must` begins each script by checking that no other user can modify the
+  // folder, and we need that check again here: another user may have created the folder just before our `mkdir`.
   await host.must(`mark ${root}`, sh`echo ${text} > ${path}`);
 }
 

@@ -109,8 +109,8 @@ export const hasS3 = (): boolean => dependenciesOf(PACKAGE).some(([name]) => nam
 
 /**
  * Lays out `node_modules` for a release. Returns a map from each dependency's path in the release to its directory on
- * this machine. A dependency normally goes into the top-level `node_modules`. But if Node would resolve its name to a
- * different version that is already laid out, it goes into the `node_modules` of the package that needs it.
+ * this machine. A dependency normally goes into the top-level `node_modules`. But if a package would find another
+ * version of the dependency in the layout so far, the dependency goes into that package's own `node_modules`.
  */
 function layOutDependencies(): ReadonlyMap<string, string> {
   const laidOut = new Map<string, string>();
@@ -129,8 +129,8 @@ function layOutDependencies(): ReadonlyMap<string, string> {
 }
 
 /**
- * Returns a function that compresses the bytes at its first call, and caches the result. It uses gzip's fastest level,
- * because on most links the higher levels cost more time than they save in the upload.
+ * Returns a function that compresses `bytes()` when it is first called, and caches the result. The gzip level is the
+ * fastest, because on most networks the higher levels cost more time than they save in the upload.
  */
 function compressedOnce(bytes: () => Uint8Array): () => Promise<Buffer> {
   let compressed: Promise<Buffer> | null = null;

@@ -14,17 +14,17 @@ import { createInterface } from 'node:readline';
 export const SSH_FAILED = 255;
 
 /**
- * The remote command, which reads the script from the first line of standard input and runs it. A script that was
- * passed as an argument would have to be quoted for an unknown login shell, and `ps` would show any private key in it.
+ * The remote command, which reads the script from the first line of standard input and runs it. The script is not an
+ * argument, because it would then need quoting for an unknown login shell, and `ps` would show any private key in it.
  */
 const READ_SCRIPT = `sh -c 'IFS= read -r script && eval "$(printf %b "$script")"'`;
 const asLine = (script: string): string => `${script.replaceAll('\\', '\\\\').replaceAll('\n', '\\n')}\n`;
 
 const MAX_OUTPUT_CHARACTERS = 64 * 1024 * 1024;
 /**
- * Sockets are created in the system's temporary directory only if its path has at most this length, and otherwise in
- * `/tmp`. The path of a Unix socket is limited to 103 bytes. The names that `newSocket` adds take 25 bytes, and `ssh`
- * temporarily appends 17 more.
+ * The longest path of a temporary directory in which sockets can be created. A Unix socket's path has at most 103
+ * bytes. Of these, `newSocket` adds 25 to the directory's path, and `ssh` temporarily appends 17 more. If the system's
+ * temporary directory has a longer path, `/tmp` is used.
  */
 const MAX_PARENT_BYTES = 61;
 /** How long a script may take to end after its `signal` was aborted. */

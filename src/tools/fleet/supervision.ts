@@ -70,9 +70,9 @@ start|stop)
 /**
  * Returns the control script's `start` and `stop` cases for a host without systemd.
  *
- * `start` runs the script's `run` case (see `scriptOf`) in the background. That process first records its id, and then
- * redirects its output to the log file. `failure=$(…)` reads the process's output until that redirection closes the
- * pipe. So the id is recorded by the time `start` returns, and `failure` holds any earlier error message.
+ * `start` runs the script's `run` case (see `scriptOf`) in the background, and captures its output with `failure=$(…)`.
+ * The `run` case first records its process id, and then redirects its output to the log file, which ends the capture.
+ * So the id is recorded by the time `start` returns, and `failure` holds any error message from before the redirection.
  */
 const inBackground = (user: string): string => sh`
 start)

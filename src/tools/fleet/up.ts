@@ -162,8 +162,10 @@ async function install({ fleet, facts, releaseFor, progress }: Work, host: Host)
 }
 
 /**
- * Returns for each host an address at which all hosts can reach it. It tests this with temporary listeners on the ports
- * that the servers will use. `candidates` lists the addresses to try for each host, in order of preference.
+ * Returns for each host an address at which all hosts can reach it. The addresses are tested with temporary listeners
+ * on the ports that the servers will use.
+ *
+ * @param candidates For each host, the addresses to try, in order of preference.
  */
 async function findAddresses(fleet: Fleet, candidates: readonly (readonly string[])[]): Promise<string[]> {
   const { hosts, file } = fleet;
@@ -221,7 +223,7 @@ async function makeClusterFile({ fleet, facts, progress }: Work): Promise<void> 
 /** Creates the certificates that are missing, and renews those that expire soon. */
 async function certifyAll(fleet: Fleet): Promise<void> {
   const { home } = fleet;
-  // The operator may have moved the certificate authority to a safer place. Without it, no certificate can be issued.
+  // No certificate can be issued if the operator has moved the certificate authority away to a safer place.
   if (fleet.file.phase === 'formed' && !hasAuthority(join(home, 'ca'))) return;
   const cluster = await readClusterFile(fleet.clusterFile);
   await certifyCluster(cluster, home, join(home, 'ca'));
@@ -306,8 +308,8 @@ async function prepare(work: Work, options: UpOptions): Promise<void> {
 }
 
 /**
- * Updates the files of a formed fleet, and reinstalls the hosts in `replace` that have no journal. If any other host
- * has no journal, this throws and does not reinstall that host, because its disk may just be unmounted.
+ * Updates the files of a formed fleet, and reinstalls the hosts in `replace` that have no journal. Throws if a host
+ * without a journal is not in `replace`: its disk may just be unmounted, so it must not be reinstalled unasked.
  */
 async function refresh(work: Work, replace: readonly string[]): Promise<void> {
   const { fleet, facts, releaseFor, progress } = work;

@@ -14,8 +14,8 @@ import { putLink, sh } from './shell.ts';
 
 /**
  * Stops a server, points its release symlink to `release`, and starts it. These steps form one script, which continues
- * on the host if the ssh connection breaks. So a broken connection cannot leave the server stopped, or running another
- * release than its symlink names.
+ * on the host if the ssh connection breaks. So a broken connection cannot leave the server stopped, or leave it running
+ * a release that differs from its symlink.
  */
 async function restartWith(fleet: Fleet, server: Server, release: string): Promise<void> {
   const { start, stop } = fleet.commands(server);
@@ -108,8 +108,8 @@ export async function fleetUpgrade(fleet: Fleet, progress: Progress): Promise<nu
   if (ended.length > 0) await revive(fleet, ended, wanted, progress);
   for (const state of outdated)
     if (state.pid !== null) await upgradeOne(fleet, state, wanted.get(state.server.host)!, progress);
-  // Delete old releases only if this upgrade has restarted every server. Any other server may still load code from an
-  // old release although its symlink names the new one, because `upgradeWithoutRestart` switches only the symlink.
+  // Delete old releases only if this upgrade has restarted every server. A server was skipped if its symlink already
+  // named the new release. But after `upgradeWithoutRestart`, such a server may still load code from an old release.
   const finish = outdated.length === fleet.servers.length ? keepOnly : useRelease.bind(null, fleet);
   await onEach(fleet.hosts, (host) => host.must('finish the upgrade', finish(host, wanted.get(host)!)));
   return outdated.length;
@@ -117,7 +117,8 @@ export async function fleetUpgrade(fleet: Fleet, progress: Progress): Promise<nu
 
 /**
  * Rejects with CHANGE_REFUSED unless all servers already use the package and settings of this machine. Call it before
- * changing one setting, so that the new release does not carry other, unintended changes.
+ * you change a setting. The change reaches the hosts as a whole new release, which would also carry any other local
+ * changes.
  */
 export async function assertUpgraded(fleet: Fleet): Promise<void> {
   const releaseFor = releasesFor(fleet.home);
@@ -132,8 +133,8 @@ export async function assertUpgraded(fleet: Fleet): Promise<void> {
 }
 
 /**
- * Uploads a new release, which the servers use from their next start. Its purpose is to make a setting permanent that
- * was changed on the running servers. Use it only if they already run with all the settings of the new release.
+ * Uploads a new release, which the servers use from their next start. This lets a setting that was changed at run time
+ * survive a restart. Use it only if the servers already run with all the settings of the new release.
  */
 export async function upgradeWithoutRestart(fleet: Fleet, progress: Progress): Promise<void> {
   const releaseFor = releasesFor(fleet.home);

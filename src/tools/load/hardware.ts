@@ -55,8 +55,8 @@ export function diskIn({ rows, fileSystem }: DiskProbe, device: string | null = 
   const single = working.filter(({ inFlight, bytes }) => inFlight === 1 && bytes === working[0]?.bytes);
   const [best] = single.sort((left, right) => left.p50Micros - right.p50Micros);
   if (best === undefined) return null;
-  // Take the bandwidth from the last two measurements, which have the largest writes. They also show the sustained
-  // rate, because the earlier measurements have used up any burst allowance of a throttled disk.
+  // Take the bandwidth from the last two measurements, which have the largest writes. A throttled disk has used up any
+  // burst allowance by then, so these two show the rate that the disk can sustain.
   const bytesPerSecond = Math.round(Math.max(...working.slice(-2).map((row) => row.writesPerSecond * row.bytes)));
   const { writesPerSecond, p50Micros, p99Micros } = best;
   return { writesPerSecond, p50Micros, p99Micros, bytesPerSecond, fileSystem, device };

@@ -51,8 +51,8 @@ export interface LoadOptions {
 }
 
 /**
- * When `bench` or `tune` choose the parameters of a load themselves, they keep at most this many bytes in flight. A
- * leader starts to refuse a benchmark's synthetic entries at twice this amount.
+ * The most bytes in flight for a load whose parameters `bench` or `tune` choose themselves. It is half of the amount at
+ * which a leader starts to refuse a benchmark's synthetic entries.
  */
 export const MAX_BYTES_IN_FLIGHT = 16 * 1024 * 1024;
 
@@ -73,7 +73,7 @@ const STEADY_DIFFERENCE = 0.05;
 const NOTHING = Number.NaN;
 
 const TICK_MILLIS = 1;
-/** A timer may fire this late even on an idle machine. So a call that is made less late than this counts as on time. */
+/** A timer may fire this late even on an idle machine. So a call that is delayed by less counts as on time. */
 const TIMER_SLACK_MILLIS = 2;
 
 /**
@@ -99,8 +99,9 @@ class Load<Answer> {
   /** The time between two calls of an open loop. 0 in a closed loop. */
   readonly #intervalMillis: number;
   /**
-   * Ends the wait in `#pause`. The abort reason is null if the load has stopped and all its calls have ended, or the
-   * error if a call has failed with anything but a ScriptoriumError.
+   * Ends the wait in `#pause`. It is aborted in two cases:
+   * - With the reason null, when the load has stopped and all its calls have ended.
+   * - With the error as the reason, when a call has failed with anything but a ScriptoriumError.
    */
   readonly #over = new AbortController();
   #recorder = new Recorder(performance.now());

@@ -100,8 +100,8 @@ export class Acknowledgements {
   }
 
   /**
-   * Reads the log of one scribe and marks each acknowledged entry in it. Returns the index just before the scribe's
-   * first entry, or 0 if the scribe does not answer.
+   * Reads the log of one scribe, and sets `bit` in `heldBy` for each acknowledged entry found there. Returns the index
+   * just before the scribe's first entry, or 0 if the scribe does not answer.
    */
   async #visit(
     scribe: { readonly clusterId: string; readonly address: string },

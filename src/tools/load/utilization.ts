@@ -28,7 +28,7 @@ export interface Utilization extends Omit<Reading, 'usage'> {
   readonly processors: { readonly busy: number; readonly stolen: number };
   /** The threads of the process, the busiest first. Threads that slept the whole time are left out. */
   readonly threads: readonly ThreadUse[];
-  /** A summary of the durations that a worker measured for each stage of a write, such as `queue` or `fsync`. */
+  /** For each stage of a write, such as `queue` or `fsync`, a summary of the durations that this process measured. */
   readonly stages: ReturnType<typeof stagesBetween>;
   /** The fraction of the time during which a leader delayed writes so that a snapshot could keep up. */
   readonly throttled: number;
@@ -50,8 +50,8 @@ export const utilizationBetween = (before: readonly Reading[], after: readonly R
     const millis = now.nowMillis - old.nowMillis;
     const threads = now.threads.map(({ id, name, runMillis, waitMillis }) => {
       const { runMillis: ran = 0, waitMillis: waited = 0 } = old.threads.find((thread) => thread.id === id) ?? {};
-      // The kernel adds a wait for a processor to its counter only when the wait ends. The difference may thus include
-      // time from before the first reading, so cap it at the time in which the thread was not running.
+      // Linux adds a wait for a processor to `waitMillis` only when the wait ends. So `waitMillis - waited` may include
+      // time from before the first reading. Cap it at the time in which the thread was not running.
       const waiting = Math.max(0, Math.min(waitMillis - waited, millis - (runMillis - ran)));
       return { name, running: share(runMillis - ran, millis), waiting: share(waiting, millis) };
     });
@@ -70,9 +70,9 @@ export const utilizationBetween = (before: readonly Reading[], after: readonly R
   });
 
 /**
- * Returns a warning for each server whose utilization is missing from any of `loads`. If the leader is such a server,
- * only the leader is reported. Without a warning, a failed server could be mistaken for a slow cluster or a throttled
- * disk.
+ * Returns a warning for each server whose utilization is missing from at least one of `loads`. Without a warning, a
+ * failed server could be mistaken for a slow cluster or a throttled disk. If the leader's utilization is missing, only
+ * the warning about the leader is returned.
  */
 export function absencesIn({ leader, scribes }: Hardware, loads: readonly (readonly Utilization[])[]): string[] {
   const isAway = (role: string, id: string): boolean =>

@@ -38,8 +38,8 @@ export const removalWords = (prefix: string): Buffer[] => [
 export const removalOf = (prefix: string): Buffer => encodeCommand(removalWords(prefix));
 
 /**
- * Random bytes are generated only once. The random part of each value is one of RANDOM_PARTS slices of those bytes. The
- * slices start at offsets below RANDOM_OFFSETS.
+ * Random bytes are generated only once, into one buffer. RANDOM_PARTS slices are cut from that buffer, at offsets below
+ * RANDOM_OFFSETS. Each value gets one of these slices as its random part.
  */
 const RANDOM_PARTS = 4096;
 const RANDOM_OFFSETS = 1 << 20;
@@ -50,8 +50,8 @@ const randomBytes = (length: number): Buffer =>
 
 export interface WorkloadOptions {
   /**
-   * The share of random bytes in each value, from 0 to 1. The rest is filler that compresses well, so with a low share,
-   * a disk that compresses its data looks faster.
+   * The share of random bytes in each value, from 0 to 1. The rest is filler that compresses well. A low share thus
+   * flatters a disk that compresses its data.
    */
   readonly entropy?: number;
   /** Encodes the words of a command. Default: as an entry of the key-value store's log. */
@@ -70,7 +70,7 @@ const blankValue = (valueBytes: number): Buffer => Buffer.from(digits(0, SEQUENC
 
 /**
  * Returns a workload that copies `pattern`, an encoded command whose value starts at `offset`. In each copy, the value
- * begins with the sequence number. Random bytes follow, which fill the share `entropy` of the rest of the value.
+ * begins with the sequence number. Of the value's remaining bytes, the fraction `entropy` is random.
  */
 function valuesIn(pattern: Buffer, offset: number, valueBytes: number, entropy: number): Workload {
   const randomLength = Math.round(Math.max(0, valueBytes - SEQUENCE_DIGITS) * entropy);
@@ -92,7 +92,7 @@ function valuesIn(pattern: Buffer, offset: number, valueBytes: number, entropy: 
 export const appendWorkload = (valueBytes: number, entropy = 0): Workload =>
   valuesIn(blankValue(valueBytes), 0, valueBytes, entropy);
 
-/** Makes a SET command for each sequence number, whose value starts with that number. Each key starts with `prefix`. */
+/** Makes a SET command for each sequence number. Its key starts with `prefix`, and its value with that number. */
 export function keyValueWorkload(
   valueBytes: number,
   prefix = 'bench:',

@@ -1,6 +1,7 @@
 /**
- * Loads the module that a user names with `--calls`. It may export `commands`, which supply inputs for the commands of
- * the user's state machine, and `invariants`, which check its state. See docs/guides/benchmarking.md.
+ * Loads the module that a user names with `--calls` (docs/guides/benchmarking.md). The module may export:
+ * - `commands`, which supplies inputs for the commands of the user's state machine;
+ * - `invariants`, functions that check the state of that machine.
  */
 import { createRequire } from 'node:module';
 import { ScriptoriumError } from '../../base/errors.ts';

@@ -3,7 +3,7 @@
  *
  * The commands take turns, instead of being measured one after the other, for two reasons:
  * - Many commands are refused unless other commands have created some state.
- * - The state grows, so the command that was measured last would look too slow.
+ * - The state grows during the measurement, so whichever command came last would look too slow.
  */
 import { formatShare } from '../../base/format.ts';
 import { median } from '../../base/statistics.ts';

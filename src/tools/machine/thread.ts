@@ -70,7 +70,7 @@ function apply(entry: Pick<Entry, 'index' | 'term' | 'timestampMillis'> & { comm
     if (!isResult(result)) throw new Error(`the state machine returned ${describeWrong(result)}`);
     seen.isOverloaded = isTyped && result[0] === OUTCOME.overloaded;
     // `isWorded` means that the result quotes a built-in error message, which versions of Node.js may word differently.
-    // `comparable` changes only such results.
+    // To detect that, use `comparable`, which returns every other result unchanged.
     seen.isWorded = Buffer.compare(machine.comparable?.(result, command) ?? result, result) !== 0;
     return result;
   });
@@ -79,7 +79,7 @@ function apply(entry: Pick<Entry, 'index' | 'term' | 'timestampMillis'> & { comm
 }
 
 /**
- * Handles one message from the parent thread, in three optional steps:
+ * Handles one message from the parent thread. Each field of `task` asks for one step, and the steps run in this order:
  * - `pieces`: restarts the state machine as a worker would, by reloading the module and restoring the snapshot that
  *   consists of these pieces. If `pieces` is `'own'`, a snapshot of the current state is taken and restored.
  * - `entries`: applies these entries.

@@ -7,8 +7,8 @@ import { type Reply, replyParser } from '../../apps/resp/reply-parser.ts';
 
 const SHOWN_CHARACTERS = 80;
 /**
- * The text of a sentinel reply, which is appended to an answer before parsing. It reveals an answer that ends in the
- * middle of a reply: the parser then takes the sentinel for the rest of that reply, or fails.
+ * The text of a sentinel reply, which is appended to an answer before parsing. If the answer ends in the middle of a
+ * reply, the parser fails or swallows the sentinel as the rest of that reply. Either way, the truncation is noticed.
  */
 const END = 'end of the answer';
 

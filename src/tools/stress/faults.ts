@@ -324,7 +324,7 @@ export function orderOf(seed: number, faults: readonly FaultName[]): () => Fault
 /** Returns an unused id for a new scribe: s1, s2 and so on. The initial scribes are a, b and c. */
 const nextName = (cluster: Cluster): string => `s${cluster.nonVoters + 1}`;
 
-/** Waits until there is a leader and all servers have its committed entries, so that faults do not overlap. */
+/** Waits until there is a leader, and all servers have its committed entries. This keeps faults from overlapping. */
 export async function untilCaughtUp(cluster: Cluster): Promise<void> {
   const { id } = await cluster.leader();
   const commitIndex = (await cluster.workerStatus(id))?.commitIndex ?? 0;

@@ -2,8 +2,10 @@
  * Clients that keep reading and writing the key-value store, and record a history for the linearizability checker.
  *
  * The clients contend for a small set of keys. Between two faults, the test calls `nextKeySet` to move them to a new
- * set. Each set is thus in use before, during and after a fault, and no key's history grows without bound. Some writes
- * instead go to a unique key (`kept:…`) that is never written again, so that a later write cannot hide their loss.
+ * set. Each set is thus in use before, during and after a fault, and no key's history grows without bound.
+ *
+ * Some writes go to a key outside the set (`kept:…`) that is written only once. If such a write is lost, no later write
+ * can hide the loss.
  *
  * A long run is divided into phases. `closePhase` returns the history so far, and starts a new history.
  */

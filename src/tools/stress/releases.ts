@@ -14,7 +14,7 @@ import { until } from '../cluster/until.ts';
 
 /**
  * Each snapshot begins with these bytes, so that a fault can search a scribe's disk for a snapshot and damage it. The
- * generated code is stored on that disk too. It spells the bytes in hex, so that the search does not find the code.
+ * generated code is stored on that disk too, and must not match the search. So `moduleText` spells the bytes in hex.
  */
 export const SNAPSHOT_MARK = Buffer.from('a snapshot of the store begins here');
 
@@ -58,8 +58,9 @@ export default stressMachine(library, release.version);
 }
 
 /**
- * Writes `release.mjs`. The release's `number` is any number that the caller chooses to identify it. Its `version`
- * rises by one with each call, and is the version of the typed state machine (see `writeTypedBase`).
+ * Writes `release.mjs`. The file also holds a `version`, which rises by one with each call. `writeTypedBase` uses that
+ * as the version of the typed state machine.
+ * @param number - Any number that the caller chooses to identify the release.
  */
 export function writeRelease(directory: string, number: number, isLossy = false): void {
   const path = join(directory, 'release.mjs');

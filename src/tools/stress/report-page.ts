@@ -1,8 +1,8 @@
 /**
  * Builds the HTML report of a stress run: the verdict, and throughput and latency over time with the faults shaded.
  *
- * A gap is a period without an acknowledged write. The result's `faults` are normally those that the run has injected.
- * A run that injects none records gaps there instead, as faults with the name `outage`.
+ * A gap is a period without an acknowledged write. `StressResult.faults` normally lists the injected faults. If a run
+ * injects none, that list holds the gaps, each as a fault named `outage`.
  */
 
 import { formatCount, formatCounted, formatMicros, formatShare, formatSpan } from '../../base/format.ts';

@@ -1,11 +1,15 @@
 /**
  * The main loop of `scriptorium stress`, which checks that a cluster keeps its guarantees under faults, as Jepsen does.
  *
- * A run combines a target with workloads. The target (target.ts) is the cluster, and decides which faults occur. It is
- * a local cluster (own-cluster.ts, faults.ts), a fleet of remote hosts (fleet/), or an existing cluster into which no
- * faults are injected (running-cluster.ts). A workload (workload.ts) is a set of clients that keep reading and writing,
- * with a checker for their answers. There are workloads for the key-value store (store-workload.ts), named logs
- * (logs/), a typed state machine (typed/) and a user's state machine (machine/).
+ * A run combines a target with workloads. The target (target.ts) is the cluster under test, and decides which faults
+ * occur. There are three kinds of target:
+ * - a local cluster (own-cluster.ts, faults.ts);
+ * - a fleet of remote hosts (fleet/);
+ * - an existing cluster, into which no faults are injected (running-cluster.ts).
+ *
+ * A workload (workload.ts) is a set of clients that keep reading and writing, and a checker of the answers that they
+ * get. There are workloads for the key-value store (store-workload.ts), named logs (logs/), a typed state machine
+ * (typed/) and a user's state machine (machine/).
  *
  * The run proceeds in phases. A phase consists of one fault and the recovery from it, and is checked while the next
  * phase runs. At the end, old data is read again, the scribes' logs are compared, and the archive, if there is one, is
@@ -106,7 +110,7 @@ class Stress {
     try {
       await Promise.all([this.#open(), this.#hosts.findScribes().then(() => this.#hosts.sample(0))]);
       await this.#unlessItFails(() => this.#runPhases());
-      // Check the last phase even if the cluster did not recover, because its earlier answers may have been wrong.
+      // Check the last phase even if the cluster did not recover: the answers given until then may have been wrong.
       if (this.#verdict !== 'invalid') await this.#unlessItFails(() => this.#closePhase((it) => it.finish()));
       if (this.#verdict === 'valid') await this.#unlessItFails(() => this.#readAgain(this.#target));
       if (this.#verdict === 'valid') await this.#unlessItFails(() => this.#compareLogs());

@@ -27,7 +27,7 @@ export interface CallCounts {
   notExecuted: number;
 }
 
-/** A time without an acknowledged write that is longer than this is an outage. */
+/** If no write is acknowledged for longer than this, the gap counts as an outage. */
 const OUTAGE_MILLIS = 250;
 
 export class Timeline {
@@ -104,8 +104,8 @@ export class Timeline {
   }
 
   /**
-   * Adds an outage to `gaps`, or extends the current one, if no write was acknowledged for too long. It is also called
-   * for failed writes, so that an outage that never ends is still recorded.
+   * Adds an outage to `gaps`, or extends the current one, if no write was acknowledged for too long. Failed writes call
+   * this method too, so that an outage that never ends is still recorded.
    */
   #noteGap(endMillis: number): void {
     if (endMillis - this.#lastWriteMillis <= OUTAGE_MILLIS) return;

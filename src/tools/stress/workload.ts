@@ -6,7 +6,7 @@ import type { Call } from './clients.ts';
 import type { Random } from './random.ts';
 import type { Servers, Stats, Target } from './target.ts';
 
-/** Why a run is not valid. The verdict is `invalid` if a guarantee was broken, and `unknown` if that is not certain. */
+/** Why a run did not pass. The verdict is `invalid` if a guarantee was broken, and `unknown` if that is not certain. */
 interface Failure {
   readonly verdict: 'invalid' | 'unknown';
   readonly report: string;
@@ -17,7 +17,7 @@ export interface WorkloadContext {
   readonly random: Random;
   /** The directory for the history files, in which workloads record their calls and answers. */
   readonly directory: string;
-  /** Reports a call that has ended to the run's timeline. */
+  /** Adds a finished call to the run's timeline. */
   readonly observe: (call: Call) => void;
   /** Sets the run's verdict, without throwing. */
   readonly fail: (failure: Failure) => void;

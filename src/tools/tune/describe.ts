@@ -60,8 +60,8 @@ function whyThisManyPerCall(report: TuneReport): string {
 }
 
 /**
- * Returns the conclusion about the servers' settings. Both the terminal output and the HTML report use it, so they
- * cannot disagree. `advised` is the setting that the user should configure, or null if there is none.
+ * Returns the conclusion about the servers' settings, for both the terminal output and the HTML report. In the result,
+ * `advised` is the setting that the user should configure, or null if there is none.
  */
 export function verdictOf({ abRun, applied, isRunning, goal }: TuneReport) {
   const kind = applied?.kind ?? abRun?.verdict.kind ?? 'unmeasured';

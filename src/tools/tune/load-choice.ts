@@ -1,6 +1,6 @@
 /**
  * Chooses the best load from the measurements of `scriptorium tune`. A load is a number of calls in flight and a number
- * of commands per call. The goal is the user's latency limit. In the names here, to "keep" the goal means to meet it.
+ * of commands per call. The goal is the user's latency limit. `keeps`, `kept` and `isKept` refer to meeting that goal.
  */
 import type { Latencies } from '../load/latencies.ts';
 import { type Goal, keeps } from './goal.ts';

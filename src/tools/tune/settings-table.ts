@@ -1,9 +1,9 @@
 /**
  * Builds the table of `scriptorium tune` that compares each server setting with the defaults.
  *
- * The table shows relative changes, not absolute values. `tune` first finds the best load and reports its throughput,
- * and only later measures the settings. Throughput drifts in between, so absolute values in the table could seem to
- * contradict the throughput that was reported.
+ * The table shows relative changes, not absolute values. `tune` reports the highest throughput that it has found, and
+ * measures the settings only later. Throughput drifts over time, so absolute values in the table could seem to
+ * contradict that report.
  */
 import type { Table } from '../../ops/web/report-page.ts';
 import { settingInWords } from './describe.ts';

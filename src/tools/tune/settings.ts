@@ -1,7 +1,8 @@
 /**
- * Lists the settings that `scriptorium tune` tries, and applies them to the servers of a cluster. A setting under test
- * has a lease: each server reverts it after LEASE_MILLIS. So a `tune` that crashes never leaves a test setting behind.
- * With `tune --apply`, a setting is *kept*: it has no lease, and lasts until the server stops.
+ * Lists the settings that `scriptorium tune` tries, and applies them to the servers of a cluster, in one of two ways:
+ * - A setting under test has a lease: each server reverts it after LEASE_MILLIS. So a `tune` that crashes never leaves
+ *   a test setting behind.
+ * - With `tune --apply`, a setting is "kept": it has no lease, and lasts until the server stops.
  */
 import { allEnded } from '../../base/concurrency.ts';
 import { ScriptoriumError } from '../../base/errors.ts';

@@ -57,8 +57,8 @@ export interface Tunable extends Subject {
 export interface TuneOptions {
   readonly subject: Tunable;
   /**
-   * Applies a setting so that it stays in force after the tuning. If this function is given, a setting that is clearly
-   * better than the defaults is measured once more. Unless it does worse that time, it is passed to this function.
+   * Applies a setting so that it stays in force after the tuning. If `keep` is given, a setting that is clearly better
+   * than the defaults is measured once more. The setting is then passed to `keep`, unless it was worse that time.
    */
   readonly keep?: ((setting: Setting) => Promise<void>) | undefined;
   readonly goal: Goal;
@@ -159,7 +159,7 @@ const CONTENDERS_UNTIL = 0.5;
 const SETTINGS_UNTIL = 0.68;
 /** The final measurement before a setting is applied comes on top of the total duration, and takes this share of it. */
 const APPLY_PART = 0.2;
-/** A 95 % confidence interval needs this many pairs of windows, so that many are measured even if time has run out. */
+/** A 95 % confidence interval needs this many pairs of windows. They are measured even if time has run out. */
 const MIN_PAIRS = 6;
 
 /** The bounds of a window's length. Within them, windows are shortened so that at least MIN_ROUNDS rounds fit. */
@@ -288,12 +288,12 @@ export class Tuning {
     const sweep = loads.map((load) => new Series(load));
     const swept = (): readonly Point[] => pointsOf(sweep);
     await this.#takeTurns(sweep, SWEEP_UNTIL, ({ load, point }) => {
-      // Measure every load with one command per call at least once, so that the report shows that whole curve.
+      // Measure each load with `batch` 1 at least once, so that the report has the whole curve for that batch size.
       const isNew = load.batch === 1 && point === null;
       return isNew || !isFarBeyond(load, swept());
     });
     // The highest of many noisy results is probably too high. So measure all loads near the best again, and use only
-    // the new results. If those results are lower, further loads may now be near the best, and are measured too.
+    // their new results. If the best result drops, more loads may come near it, and these are measured again too.
     const again = loads.map((load) => new Series(load));
     const isContender = ({ load }: Series): boolean =>
       contendersOf(latestPoints(swept(), again), goal).some((point) => isSameLoad(point, load));
@@ -343,8 +343,10 @@ export class Tuning {
 
   /**
    * Measures a setting against the defaults once more, and applies it unless it is worse. Returns null if the option
-   * `keep` is absent. During the measurement, the servers revert the setting after LEASE_MILLIS unless it is sent
-   * again, so they return to their previous values if this process dies. Only `keep` makes the setting last.
+   * `keep` is absent.
+   *
+   * Only `keep` makes the setting last. Until then, the servers revert it LEASE_MILLIS after it was last sent, so
+   * nothing stays changed if this process dies.
    */
   async apply(load: Load, setting: Setting): Promise<Applied | null> {
     const { keep, onProgress } = this.#options;
@@ -359,7 +361,7 @@ export class Tuning {
 
   /**
    * Sets the minimum length of a window to CALLS_IN_WINDOW times `callMicros`, the latency of a call. The minimum is
-   * capped at half of LEASE_MILLIS. The servers revert a setting after LEASE_MILLIS, and must not do so in a window.
+   * capped at half of LEASE_MILLIS, so that the window ends before the servers revert the setting under test.
    */
   #fitWindowTo(callMicros: number): void {
     const seconds = Math.min((CALLS_IN_WINDOW * callMicros) / 1e6, LEASE_MILLIS / 2000);

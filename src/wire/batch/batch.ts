@@ -204,8 +204,8 @@ export const encodeNoopBatch = (place: BatchPlace, count = 1): Batch =>
 const RESTORE_MARK: Codec<RestoreMark> = struct({ lastIndex: u64, holds: flag });
 
 /**
- * Encodes the entry that marks where a restore started a new cluster. It is a no-op with content: scribes and Raft
- * treat it like any no-op, but state machines are notified of the restore.
+ * Encodes the entry that marks where a restore started a new cluster. The entry is a no-op that carries `restored` as
+ * its content. Scribes and Raft treat it like any other no-op, but state machines are notified of the restore.
  */
 export function encodeRestoreMark(place: BatchPlace, restored: RestoreMark): Batch {
   const section = encodeEntry(RESTORE_MARK.encode(restored));
@@ -362,10 +362,10 @@ export function checkAdjacent(prev: EntryId | null, batches: readonly Batch[]): 
 /**
  * Returns `batch` shortened to end at `index`, which must not be below its first index.
  *
- * One call of a client may span several entries, and its session header holds their number. If the cut falls inside a
- * call, the call keeps its entries up to `index`, and the number in its session header is reduced. Splitting a call is
- * allowed, because it is no transaction: its commands may come from unrelated callers. Dropping the whole call would
- * lose commands that are at or before `index`.
+ * A client's call may span several entries, and then has a session header that counts them. If `index` falls inside a
+ * call, the call is shortened too, and the count in its header is lowered. Dropping the whole call would lose commands
+ * at or before `index`. Shortening it is allowed, because a call is not a transaction: the client may have combined
+ * commands from unrelated callers in it.
  */
 export function cutBatch(batch: Batch, index: Index): Batch {
   if (lastIndex(batch) <= index) return batch;
@@ -387,8 +387,8 @@ export class BatchCursor {
   readonly #bytes: Uint8Array;
   #offset = 0;
   /**
-   * The offset at which the current batch ends. That can be beyond the last entry that the header counts, if the log
-   * was truncated in the middle of the batch.
+   * The offset at which the current batch ends. If the log was truncated in the middle of the batch, the header counts
+   * fewer entries than the batch holds, so this offset lies beyond the last entry that `next` returns.
    */
   #end = 0;
   /** Number of entries in the current batch that have not been returned yet. */

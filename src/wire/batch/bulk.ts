@@ -3,14 +3,19 @@
  * out-of-line value, or the plan from which scribes assemble a data blob. Other readers of the log get a *stub*, which
  * is the same batch without the content.
  *
- * The batch has one entry, which consists of a *place* (u64 data blob id, u32 offset, u32 length), the u32 CRC32C of
- * that place, and the content. The meaning of place and content depends on the kind of the batch:
+ * The batch has one entry with three parts:
+ * - a *place*: u64 data blob id, u32 offset, u32 length;
+ * - the u32 CRC32C of the place;
+ * - the content.
  *
+ * There are two kinds of bulk batch:
  * - `outOfLineValue`: the content is a piece, which is a run of 4 KiB blocks and their checksums. The place says where
- *   the blocks belong, and in which data blob. Each checksum is XORed with a salt that depends on where its block
- *   belongs (`toggleSalt` in blob.ts). As a special case, a batch with the data blob id 0 and no content closes the
- *   data blob that currently receives out-of-line values.
+ *   the blocks belong, and in which data blob. Each block's checksum is XORed with a salt that depends on the block's
+ *   position (`toggleSalt` in blob.ts).
  * - `plan`: the content is a plan (data-blob-plan.ts). The place has the data blob's id and the plan's length.
+ *
+ * An `outOfLineValue` batch with the data blob id 0 and no content is special. It closes the data blob that currently
+ * receives out-of-line values.
  */
 import { crc32c } from '../../base/addon/addon.ts';
 import { assert } from '../../core/assert.ts';

@@ -84,8 +84,8 @@ export class EntryWriter {
   }
 
   /**
-   * Appends `count` entries that are already encoded. With `session`, that header is added to the first entry, so the
-   * entries must not have session headers yet.
+   * Appends `count` entries that are already encoded.
+   * @param session a header to add to the first entry. If it is given, no entry may have a session header already.
    */
   appendSection(section: Uint8Array, count: number, session: SessionHeader | null = null): void {
     const head = session === null ? 0 : SESSION_HEADER_BYTES;
@@ -98,8 +98,9 @@ export class EntryWriter {
   }
 
   /**
-   * Makes room in the last entry for the `place` field, which locates an out-of-line value. That entry begins at
-   * `offset` in the section. Returns a function that fills in the field once the place is known.
+   * Inserts room for a place (see the top of this file) into the last entry. Returns a function that writes the place
+   * there once it is known.
+   * @param offset where the last entry begins in the section.
    */
   addPlace(offset: number): (place: DataBlobRange) => void {
     assert(offset >= 0 && offset + ENTRY_HEADER_BYTES <= this.byteLength, 'a place is added to an existing entry');

@@ -12,7 +12,7 @@ const TWO_32 = 2 ** 32;
 export interface SessionHeader {
   /** Log index of the entry that opened the session, or 0 if this entry opens a new session. */
   readonly session: number;
-  /** A random number chosen by the client. Two clusters may give out the same `session`; the key tells them apart. */
+  /** A random number chosen by the client. It tells apart sessions of different clusters with the same `session`. */
   readonly key: number;
   /** Number of the call in its session, at least 1. */
   readonly sequence: number;

@@ -2,7 +2,7 @@
  * The client side of a consumer group: a set of consumers that share the records of one named log. The group's state is
  * in the state machine (../state/group.ts). A consumer receives records in four steps:
  *
- * 1. It waits for an offer. This is a read that returns when the group has records to hand out.
+ * 1. It waits for an offer: a worker's answer to a long poll, which says that the group has records to hand out.
  * 2. It reserves records. This is a replicated operation, which returns only a token for the reservation.
  * 3. It reads which records the token stands for, and then reads their bytes.
  * 4. Just before it passes a record to the application, it tells the state machine to count one delivery of the record.
@@ -57,9 +57,9 @@ export interface GroupOptions {
   /**
    * After this many deliveries without an acknowledgement, a record moves to `deadLetter`, which must be given too.
    *
-   * Even with a limit of 1, a record can be delivered twice. This happens if its consumer stops responding while it may
-   * be handling several records (in `work`, or in a batch from `receive`). In that case another record may have crashed
-   * the consumer before the handler for this record began.
+   * Even with a limit of 1, a record is delivered twice if its first consumer stops responding while it may be handling
+   * several records (in `work`, or in a batch from `receive`). Another record may have crashed that consumer before the
+   * handler for this record began, so this record gets a second chance.
    * @defaultValue no bound
    */
   readonly maxDeliveries?: number;
@@ -168,9 +168,10 @@ export class ConsumerGroup<Value = Uint8Array> {
   /**
    * Calls `handler` for each record, and extends the record's deadline while the handler runs. If the handler returns,
    * the record is acknowledged. If it throws, the record is delivered again after a pause that grows with each attempt.
-   * If a consumer stopped responding while it had a record, that record may have crashed the consumer. The next
-   * delivery of such a record is therefore handled alone.
    * The loop keeps running while the cluster has no leader.
+   *
+   * A record whose previous consumer stopped responding may have crashed that consumer. Such a record is therefore
+   * handled while no other handler of this loop runs.
    *
    * The loop ends when `signal` is aborted, when the client is closed, or when the log is closed and the group has
    * handled all its records. The promise resolves once the loop has ended and all handlers have finished.
@@ -432,8 +433,9 @@ export class ConsumerGroup<Value = Uint8Array> {
 
   /**
    * Moves the offer's records that have used up `maxDeliveries` to the dead-letter log, and resolves with how many were
-   * moved. The state machine cannot read flushed records, so the consumer reads the bytes and sends them along. A
-   * record that is too long for a command takes two operations; see `longDeadLetter` in ../format/groups.ts.
+   * moved. The state machine cannot read records that have been flushed to data blobs, so the consumer reads the bytes
+   * and sends them along. A record that is too long for a command takes two operations; see `longDeadLetter` in
+   * ../format/groups.ts.
    */
   async #moveDeadLetters(id: number, offer: Offer): Promise<number> {
     const log = this.#log;

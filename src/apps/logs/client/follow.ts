@@ -42,8 +42,8 @@ export const pageAt = (reads: LongPolls, position: Position, signal: AbortSignal
   readPage((query) => reads.ask(query, signal), position.query());
 
 /**
- * Flattens the pages that `pages` yields into single records, until `signal` is aborted or the service stops. `pages`
- * gets a signal of its own, which is aborted in those two cases, and also when this generator ends.
+ * Yields the records of all pages one by one, until `signal` is aborted or the service stops.
+ * @param pages Yields the pages. It gets a separate signal, which is also aborted when this generator ends.
  */
 export async function* recordsUntil<Item>(
   service: LogService,

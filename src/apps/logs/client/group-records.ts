@@ -14,11 +14,13 @@ type Ask = (query: Uint8Array) => Promise<Uint8Array>;
 const MAX_LETTERS_IN_PAGE = 1000;
 
 /**
- * Reads the `wanted` records, each from `log` or from its dead letter. An `Offer` is what a worker tells a consumer
- * when the group has records to reserve. Here it supplies the id of `log`, and the name and id of the dead-letter log.
+ * Reads the `wanted` records, each from `log` or from its dead letter.
  *
- * Records that were trimmed or deleted since that offer are left out. They are not lost silently: they stay pending in
- * the group, and its next offer reports them as trimmed.
+ * The third parameter is the worker's offer: its answer that the group has records to reserve. The offer supplies the
+ * id of `log`, and the name and id of the dead-letter log.
+ *
+ * Records that were trimmed or deleted since the offer are left out. They are not lost silently: they stay pending in
+ * the group, and the next offer reports them as trimmed.
  */
 export async function readLocated(
   ask: Ask,

@@ -1,10 +1,12 @@
 /**
- * Long polling for the readers of one client that wait for a change: followers of named logs, or watchers of a typed
- * state machine's queries. A long poll is a read that the worker does not answer until it has something new to return.
+ * Long polling for the readers of one client. A reader follows a named log, or watches a query of a typed state
+ * machine. A long poll is a read that the worker does not answer until it has something new to return.
  *
- * There may be thousands of readers, and one request for each would crowd out the client's other calls. So only the
- * first `maxWaitingReads` readers wait with a request of their own, which is fastest. All further readers share one
- * request that asks which keys (such as names of logs) have changed, and read again when their key is named.
+ * There may be thousands of readers, and one long poll for each would crowd out the client's other calls. So readers
+ * wait in one of two ways:
+ * - Up to `maxWaitingReads` readers have a long poll of their own, which is fastest.
+ * - Each further reader waits for a key, such as the name of its log, to change. One shared long poll asks which keys
+ *   have changed. A reader reads again when the answer contains its key.
  *
  * Reads are retried while the cluster has no leader.
  */
@@ -15,7 +17,7 @@ import { type ErrorCode, isScriptoriumError } from '../../../base/errors.ts';
 import type { LogService } from '../../../node/client/log-service.ts';
 import { beginLoop } from './loop.ts';
 
-/** How long one long poll waits. The reader then polls again, and so notices if its worker has become unreachable. */
+/** How long one long poll waits at most. Without a limit, a reader would not notice that its worker is unreachable. */
 export const WAIT_MILLIS = 5000;
 /** Maximum number of concurrent plain reads, which are reads that the worker answers without waiting. */
 const MAX_PLAIN_READS = 64;

@@ -60,8 +60,9 @@ export interface AppendOptions extends FenceOptions {
    */
   readonly at?: number;
   /**
-   * A cursor to set atomically with the append. If `cursor.from` is given, the stored cursor must be at that position.
-   * Without it, the new position must be after the stored one. Otherwise the call rejects with CURSOR_MOVED.
+   * A cursor to set atomically with the append. The call rejects with CURSOR_MOVED if:
+   * - `cursor.from` is given, and differs from the stored position;
+   * - `cursor.from` is not given, and the new position is not after the stored one.
    */
   readonly cursor?: CursorMove;
 }

@@ -5,20 +5,22 @@
  * small records: readers get them from memory, and a flush later stores many of them together as one extent (a run of
  * records in a data blob). Records in an out-of-line value skip the tail, and become an extent immediately.
  *
- * Large appends (16 KiB or more) always go out of line. Medium appends (2 to 16 KiB) go out of line only if the client
- * is busy and scatters them over many logs. In that case the tails would gain nothing: a flush would find only one
- * append in each tail, and so would make one extent per append anyway. A log that gets several medium appends in a
- * short time (one window, see WINDOW_BYTES) is an exception: only the first of them goes out of line.
+ * The choice depends on the size of the append:
+ * - Small (under 2 KiB): always inside the command.
+ * - Large (16 KiB or more): always out of line.
+ * - Medium: out of line only if the client is busy and scatters its medium appends over many logs. A flush would then
+ *   find only one append in each tail, and so would make one extent per append anyway. Even then, only a log's first
+ *   medium append in each window (see WINDOW_BYTES) goes out of line.
  */
 import { MIN_OUT_OF_LINE_BYTES } from '../format/out-of-line.ts';
 
 /** Smaller appends always go inside the command, because tracking an extent costs more than copying the records. */
 const MIN_SCATTERED_BYTES = 2 * 1024;
-/** A client is busy while its commands are this large on average. */
+/** A client counts as busy while the average size of its commands is at least this. */
 const BUSY_BYTES = 128 * 1024;
 /**
- * Scattering is measured over windows of this many bytes of medium appends. By default, tails are flushed when they
- * reach this total size, so a window shows roughly what one flush would find.
+ * Scattering is measured over windows, each of which ends after this many bytes of medium appends. By default, a flush
+ * begins when all tails together reach the same size, so a window shows roughly what one flush would find.
  */
 const WINDOW_BYTES = 8 * 1024 * 1024;
 /** Appends count as scattered if a window has, on average, fewer than this many for each log. */

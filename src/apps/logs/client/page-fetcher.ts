@@ -137,8 +137,10 @@ export async function readPage(ask: Ask, query: ReadQuery): Promise<Page> {
 /**
  * Builds a page from the bytes that the scribes have returned. The page's extents (runs of consecutive records in a
  * data blob) say which records these bytes hold. Throws CORRUPT if the bytes do not match the extents.
- * @param ranges The bytes of the extents, in order, normally in one array element per extent. A long record takes one
- * element per part. An extent whose records the worker has already sent takes no element.
+ * @param ranges The bytes of the extents, in order. An extent takes:
+ * - no element, if the worker has sent its bytes in `extent.records`;
+ * - one element per part, if it is a long record;
+ * - one element otherwise.
  */
 function assemble({ extents, head, tail }: ReadTokenPage, ranges: Uint8Array[], limit: number): Page {
   const { start, ...log } = decodePageHead(head);

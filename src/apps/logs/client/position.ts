@@ -35,9 +35,10 @@ export class Position {
   /** Index of the next record to read. 0 means the oldest record that the log has. */
   from: number;
   /**
-   * The `logId` of the last record read, the one before `from`; 0 until a page has shown that the log exists. If the
-   * log is deleted, or a restore loses that record, later pages give a different `logId` for that index. This is how
-   * the reader notices that the log no longer has the history that it has read (../format/epochs.ts).
+   * The `logId` of the last record read, the one before `from`. It is 0 until a page has shown that the log exists.
+   *
+   * A `logId` tells apart records that have had the same index (../format/epochs.ts). If the log is deleted, or a
+   * restore loses the last record read, later pages give a different `logId` for that record's index.
    */
   id: number;
   /** Records older than this time are skipped. 0 turns this filter off. */

@@ -1,7 +1,7 @@
 /**
- * Implements `NamedLogs.follow`, which follows all logs whose names begin with a prefix. The follower repeatedly asks a
- * worker which logs have changed, and reads one page of records from each of those logs. If the worker does not know
- * which logs have changed, as on the first request, the follower lists and reads all logs with the prefix.
+ * Implements `NamedLogs.follow`, which follows all logs whose names begin with a prefix. The follower works in rounds.
+ * In each round, it asks a worker which logs have changed, and reads one page of each log that may have unread records.
+ * If the worker cannot tell what has changed, as in the first round, the follower reads all logs with the prefix.
  */
 
 import type { ScriptoriumError } from '../../../base/errors.ts';

@@ -1,9 +1,9 @@
 /**
  * A reservation is a consumer's claim on one record of a named log. While the record is reserved, no other consumer of
- * its group gets it. The claim ends at a deadline, `ackMillis` later, unless the consumer renews it.
+ * the same group gets it. The claim ends at a deadline, after `ackMillis`, unless the consumer renews it.
  *
- * Reserving a record does not count as a delivery towards the group's limit `maxDeliveries`. The delivery is counted by
- * `deliver`, which the consumer calls right before it passes the record to the user's handler.
+ * A group limits how often a record is delivered (`maxDeliveries`). Reserving alone does not count as a delivery. The
+ * consumer counts one by calling `deliver`, right before it passes the record to the user's handler.
  */
 
 import { pause, systemClock } from '../../../base/clock.ts';
@@ -38,8 +38,8 @@ export class Reservation {
   }
 
   /**
-   * Asks the state machine to count a delivery and to start its deadline. Repeated calls count only once. Resolves with
-   * false if another consumer has the record.
+   * Asks the state machine to count a delivery and to set the deadline anew. Repeated calls count only once. Resolves
+   * with false if another consumer has the record.
    * @param isShared - True if this consumer handles other records at the same time. A crash then cannot be blamed on
    * this record.
    */
@@ -63,8 +63,8 @@ export class Reservation {
   /**
    * Gives back a record that was never passed to a handler. Never rejects.
    *
-   * Normally this makes only one attempt, because the record becomes available again at its deadline anyway. But if
-   * `deliver` was called, the request must also undo the counted delivery, so it is retried for up to `ackMillis`.
+   * Before `deliver` was called, one attempt is enough: if it fails, the record becomes available at its deadline.
+   * After `deliver`, the request must also undo the counted delivery, so it is retried for up to `ackMillis`.
    */
   async cancel(): Promise<void> {
     const end = systemClock.now() + this.ackMillis;

@@ -4,7 +4,7 @@
  * one. The command's result has one answer for each operation, in order, and each caller gets its own answer.
  *
  * Large appends put their records into the command's out-of-line value, which the state machine never sees. This file
- * also turns the state machine's refusals into errors. Workers use a `Sender` too, for example for the flusher.
+ * also turns the state machine's refusals into errors. A worker uses a `Sender` for its own operations too.
  */
 
 import { BufferPool } from '../../../base/buffer-pool.ts';
@@ -91,10 +91,10 @@ function writerFor(expectedBytes: number): Pooled {
 export class Sender {
   readonly #service: LogService;
   readonly #appendOptions: ProposeOptions;
-  /** Options for all operations except appends. These may remove data, so a leader with full memory must take them. */
+  /** Options for all operations but appends. Such operations may remove data, so they are allowed if memory is full. */
   readonly #otherOptions: ProposeOptions;
   /**
-   * The logs that the state machine has reported not to be JSON streams, which are logs that accept only JSON records.
+   * The logs that accept any record, as the state machine has reported. A JSON stream, in contrast, accepts only JSON.
    *
    * The state machine cannot see the records in an out-of-line value. So the sender checks whether they are JSON, and
    * puts the result into the operation. That check is costly, and the sender skips it for the logs in this set.

@@ -113,9 +113,9 @@ export class WorkLoop<Value> {
 
   /** Handles a suspect, after all running handlers of this loop have finished. */
   async #runAlone(taken: Taken<Value>): Promise<void> {
-    // Stop waiting if the reservation is lost. This happens after an outage: the record's earlier consumer is often
-    // still alive, and takes the record back by renewing the deadline. That earlier consumer may even be one of the
-    // running handlers of this loop.
+    // Keep the reservation alive while waiting, and stop waiting if it is lost. It can be lost after an outage, when
+    // the record's previous consumer is often still alive and takes the record back by renewing the deadline. That
+    // consumer may even be one of the handlers that this method waits for.
     let isLost = false;
     const endKeepAlive = taken.reservation.keepAlive(() => {
       isLost = true;
@@ -127,7 +127,8 @@ export class WorkLoop<Value> {
       endKeepAlive();
       return this.#runOne(taken);
     };
-    // Waiting for the semaphore fails only when the loop stops. `run` then gives the record back without handling it.
+    // The wait for the `suspects` semaphore fails only if the loop is stopping. `#runOne` is called in that case too:
+    // it sees the stop, and gives the record back without handling it.
     await this.#source.suspects.run(1, run, this.#stopping.signal).catch(run);
   }
 

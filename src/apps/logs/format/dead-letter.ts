@@ -1,9 +1,10 @@
 /**
  * The format of a dead letter: a record that a consumer group has given up on, as stored in the dead-letter log.
  *
- * Normally a dead letter is one line of JSON that says where the record came from, followed by the original bytes. If
- * the dead-letter log is a JSON stream, each of its records must be one JSON value. The original record then becomes
- * the last member of that JSON object. The member is named `json` if the original is JSON, and otherwise `base64`.
+ * A dead letter begins with a JSON object that says where the record came from. It has one of three forms:
+ * - `{…}`, a newline, and the original bytes. This is the usual form.
+ * - `{…,"json":ORIGINAL}`, if the dead-letter log is a JSON stream, in which each record must be one JSON value.
+ * - `{…,"base64":"ORIGINAL"}`, if the dead-letter log is a JSON stream but the original is not JSON.
  */
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { isJson } from './json.ts';

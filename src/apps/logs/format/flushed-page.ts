@@ -23,8 +23,8 @@ import { EXTENTS, type Extent } from './tiers.ts';
  */
 export const PAGE_BYTES = 1024 * 1024;
 /**
- * The most bytes of records that a reader asks the read tokens of one answer to cover. A reader first asks for
- * PAGE_BYTES, and doubles the amount with each read that follows the previous one quickly.
+ * Upper limit for `readTokenBytes`, the bytes of records for which one read asks for read tokens. A client starts at
+ * PAGE_BYTES, and doubles the amount while its reads follow each other quickly.
  */
 export const MAX_READ_TOKEN_PAGE_BYTES = 4 * PAGE_BYTES;
 /** A record above this size is "long". It is never put into a page, but fetched in parts of this size. */
@@ -37,8 +37,8 @@ export interface FlushedPage {
   /** The extents for this page, followed by some more for reading ahead. */
   readonly extents: readonly Extent[];
   /**
-   * The head of the page. Its last field, the index of the page's first record, is only a lower bound here: a read
-   * that starts at a given time may skip further records.
+   * The head of the page. Its last field is the index of the page's first record. Here that index is only a lower
+   * bound: if the read asks for the records since a certain time, older records may still have to be skipped.
    */
   readonly head: Uint8Array;
   /** The in-memory records that follow the last extent. Empty if the page will end before them. */
@@ -70,8 +70,8 @@ export function decodeFlushedPage(answer: Uint8Array): FlushedPage | null {
 const { bytes, list, rest, struct, u8, u32 } = codec;
 
 /**
- * The read tokens cover the bytes of the listed extents, in order. An extent that is still in memory (see IN_MEMORY in
- * tiers.ts) needs no token, because its bytes are in its own field `records`.
+ * The layout of a `ReadTokenPage` after the MARK. The read tokens cover the listed extents, in order. An extent that is
+ * not in a data blob yet (IN_MEMORY in tiers.ts) needs no token, because it carries its bytes in its field `records`.
  */
 const READ_TOKEN_PAGE = struct({ readTokens: list(u8, bytes(u32)), extents: EXTENTS, head: bytes(u32), tail: rest });
 export type ReadTokenPage = codec.ValueOf<typeof READ_TOKEN_PAGE>;

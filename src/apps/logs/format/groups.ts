@@ -33,7 +33,7 @@ export const GROUP_OPERATION = {
   deliver: 41,
   /** Like `deliver`, from a consumer that handles other records at the same time. */
   deliverShared: 42,
-  /** Like `extend`, which sets a new deadline for a record, but never shortens the deadline. */
+  /** Like `extend`, sets a new deadline for a record. Unlike `extend`, it never moves the deadline earlier. */
   renew: 43,
   /** Gives back a record that was never passed to a handler. */
   cancel: 44,
@@ -114,8 +114,8 @@ const OPERATIONS = {
    * Returns the record `index` to the group for another delivery. The record's dead letter is at the index `letter` of
    * the dead-letter log `logId`.
    *
-   * Letters must be sent back in order. For this check, `after` is the index of the group's letter before `letter`, or
-   * 0 if there is none. The answer is `later` until that earlier letter has been sent back.
+   * A group's letters must be sent back in order. `after` is the index of the group's previous letter, or 0 if there is
+   * none. Until that previous letter has been sent back, the answer is `later`.
    */
   [GROUP_OPERATION.sendBack]: struct({ ...BY_ID, logId: u64, after: u64, letter: u64, index: u64 }),
 };
@@ -127,8 +127,9 @@ const isSettlement = (kind: number): kind is Settle['kind'] =>
 
 /**
  * An operation on one reserved or delivered record. Answers with 1, or with 0 if the token is stale. `millis` is the
- * time until the record's new deadline or, for `release`, the delay before the next attempt. The codec is written by
- * hand for speed, because every record needs such operations.
+ * time until the record's new deadline or, for `release`, the delay before the next attempt.
+ *
+ * These operations are sent for every record, so their codec is written by hand for speed.
  */
 export interface Settle extends codec.StructOf<typeof BY_ID> {
   readonly kind: (typeof GROUP_OPERATION)[(typeof SETTLEMENTS)[number]];
@@ -195,9 +196,9 @@ export const LETTERS_QUERY = tagged(GROUP_QUERY.letters, struct(BY_NAME));
 export const GROUP_LETTERS = trailing(struct({ id: u64, letters: DEAD_LETTER_RANGE }), null);
 
 /**
- * Where the bytes of the record `index` are. If `letter` is 0, they are in the group's log. Otherwise they are in the
- * dead-letter log, at the index `letter`. That applies to a record that was sent back and that the group's log has
- * already trimmed.
+ * Where the bytes of the record `index` are. Normally they are in the group's log, and `letter` is 0. But a record that
+ * was sent back may already have been trimmed from that log. Its bytes are then in the dead-letter log, at the index
+ * `letter`.
  */
 const LOCATED = { index: u64, letter: u64 };
 export type Located = codec.StructOf<typeof LOCATED>;
@@ -211,8 +212,8 @@ export const OFFER = trailing(
     /** Number of records that can be reserved now. */
     ready: u64,
     /**
-     * Number of records that were trimmed before the group handled them. While there are any, no record can be
-     * reserved. `skipTrimmed` ends that.
+     * Number of records that were trimmed before the group handled them. Until `skipTrimmed` has skipped these records,
+     * no record can be reserved.
      */
     trimmed: u64,
     /**

@@ -26,8 +26,8 @@ const WORDS = ['true', 'false', 'null'].map((word) => Buffer.from(word));
 const ESCAPED = new Set(Buffer.from('"\\/bfnrt'));
 const HEX_DIGITS = new Set(Buffer.from('0123456789abcdefABCDEF'));
 /**
- * A position beyond the end of any text. A scan that starts at this position fails too, so callers need not check the
- * result of each step.
+ * A position beyond the end of any text. An `after…` function that is given this position returns a position beyond
+ * the end too, so callers need not check the result of each step.
  */
 const INVALID = 2 ** 29;
 /** The initial stack of `isJson`, shared by all calls. Only JSON with more than 256 levels needs an allocation. */
@@ -106,8 +106,8 @@ function afterDigits(json: Uint8Array, start: number): number {
  * Splits `body` into messages: each element of a JSON array is one message, and any other JSON value is one message as
  * a whole. The messages are views of `body`, without surrounding white space. Returns null if `body` is not JSON.
  *
- * Splitting stops after `limit` elements, and one extra item then holds all the rest. So a result that is longer than
- * `limit` only tells the caller that there are too many messages.
+ * If the array has more than `limit` elements, the result has `limit + 1` items, and the last item is the unsplit rest
+ * of the array. The caller must treat such a result as "too many messages".
  */
 export function splitMessages(body: Uint8Array, limit: number): Uint8Array[] | null {
   if (!isJson(body)) return null;

@@ -95,8 +95,8 @@ export interface CursorMove extends Cursor {
 export interface Fenced {
   readonly log: string;
   /**
-   * The writer's fencing token, which `acquire` has returned. The operation is refused if the log's fence has changed
-   * since, as when another writer has acquired the log. With 0, it is refused if any writer has acquired the log.
+   * The writer's fencing token, from `acquire`. The operation is refused if the log now has a different fence, for
+   * example because another writer has acquired the log. 0 is accepted only if no writer has acquired the log.
    */
   readonly fence: number;
   /** A precondition: this record must be part of its log's history. A record that was trimmed still counts. */
@@ -125,13 +125,14 @@ export type Operation =
 export interface Answer {
   readonly status: number;
   /**
-   * On success: the index of an append's first record, or the new fence. On a refusal: the number that caused the
-   * refusal, which is the log's next index, its fence, the cursor's position, or the limit that was reached.
+   * - On success: the index of an append's first record, or the new fence after `acquire`.
+   * - On a refusal: the number that caused it. Depending on `status`, that is the log's next index, the log's fence,
+   *   the cursor's position, or the limit that was reached.
    */
   readonly value: number;
   /**
-   * Up to 255 further numbers, whose meaning depends on the operation. For example, `[1]` in the answer to an append
-   * tells the client that the log is not a JSON stream, so it can stop checking that its out-of-line records are JSON.
+   * Up to 255 further numbers, whose meaning depends on the operation. For example, an append may answer `[1]` to tell
+   * the client that records for this log need not be validated as JSON.
    *
    * All answers of one command together must fit in MAX_KEPT_ANSWER_BYTES, or the client's session cannot store them
    * for a retry.

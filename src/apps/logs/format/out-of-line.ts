@@ -7,7 +7,7 @@
  *   `OutOfLineRecords`.
  *
  * The out-of-line records of an append are divided into "runs" of consecutive records. The state machine turns the runs
- * into extents, so the limit on the size of a run (MAX_RUN_BYTES) also bounds those extents.
+ * into extents. A run has at most MAX_RUN_BYTES, unless it is a single record, so these extents have that limit too.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -21,8 +21,8 @@ import { joined, RECORD_HEADER_BYTES } from './records.ts';
 const { flag, list, struct, u8, u32 } = codec;
 
 /**
- * An append of at least this many bytes always goes out of line. Compaction uses the same threshold: it normally does
- * not merge an extent of out-of-line records that is at least this large.
+ * An append of at least this many bytes always goes out of line. This is also the size from which compaction normally
+ * stops merging extents of out-of-line records.
  */
 export const MIN_OUT_OF_LINE_BYTES = 16 * 1024;
 export const MAX_RECORD_BYTES = 16 * 1024 * 1024;

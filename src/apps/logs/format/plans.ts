@@ -1,8 +1,9 @@
 /**
  * Format of the query with which the leader's flusher (../server/tiers/flusher.ts) asks the state machine for work. The
- * answer is a plan: a list of flushes, compactions and trims. One plan covers only a few logs, so the flusher repeats
- * the query until it has visited all logs in order of their names. One such pass over all logs is called a sweep. These
- * queries are never sent over the network.
+ * query and its answer are never sent over the network.
+ *
+ * The answer is a plan: a list of flushes, compactions and trims of named logs. One plan covers only a few logs, so the
+ * flusher repeats the query until it has visited all logs in order of their names. One such pass is called a sweep.
  */
 
 import * as codec from '../../../wire/codec.ts';
@@ -17,7 +18,7 @@ const POSITION = struct({ log: NAME_OR_NOTHING_FIELD, index: u64 });
 export type SweepPosition = codec.ValueOf<typeof POSITION>;
 
 export const SWEEP_START: SweepPosition = { log: '', index: 0 };
-/** Planning stops when a plan has this many items. The last step may add several, so a plan can be somewhat larger. */
+/** Planning stops once a plan has at least this many items. A plan can end up somewhat larger. */
 export const MAX_PLANNED = 1000;
 
 export const PLAN_QUERY = tagged(
@@ -26,8 +27,8 @@ export const PLAN_QUERY = tagged(
     /** True: plans flushes. False: plans compactions and trims. */
     isFlush: flag,
     /**
-     * True if a flush may tell the scribes where its records already are on their own disks, so that they assemble the
-     * data blob locally. If false, every flush carries the records themselves.
+     * True if the scribes may assemble the data blob from records that are already on their own disks. If false, every
+     * flush must carry its records.
      */
     isLocal: flag,
     from: POSITION,
@@ -51,17 +52,20 @@ const FLUSH = struct({ move: MOVE, isPlan: flag, content: bytes(u32) });
 export type Flush = codec.ValueOf<typeof FLUSH>;
 
 /**
- * Consecutive extents of one log to merge into one. A fork inherits extents from its original log, and such an extent
- * may go on past the fork point, with records that are not the fork's. `hasForeignEnd` is true if one of `extents`
- * does so. The merged size is then unknown until the extents are read.
+ * Consecutive extents of one log to merge into one.
+ *
+ * A fork inherits extents from its original log. An inherited extent has a "foreign end" if it goes on past the fork
+ * point, with records that belong only to the original log. `hasForeignEnd` is true if one of `extents` has such an
+ * end. The size of the merged extent is then unknown until the extents are read.
  */
 const COMPACTION = struct({ ...LOG_IDENTITY, extents: EXTENTS, hasForeignEnd: flag });
 export type Compaction = codec.ValueOf<typeof COMPACTION>;
 
 /**
- * Records to drop from the start of a log. All records before `firstIndex` must go. If `extent` is not null, the trim
- * may end inside that extent, at a record that the state machine cannot find, because it cannot read data blobs. The
- * flusher then reads the extent, and also drops the records that `beforeMillis` and `excessBytes` call for.
+ * Records to drop from the start of a log. All records before `firstIndex` must go.
+ *
+ * The exact end of the trim may lie inside an extent. The state machine cannot read data blobs to find that end, so it
+ * sets `extent`. The flusher then reads the extent, and applies `beforeMillis` and `excessBytes` to its records.
  */
 const TRIM = struct({
   ...LOG_IDENTITY,
@@ -75,7 +79,7 @@ const TRIM = struct({
   beforeMillis: u64,
   /** Drop at least this many bytes from the start of `extent`, to bring the log within its size limit. */
   excessBytes: u64,
-  /** The log's newest record, which is never dropped because of `excessBytes`. */
+  /** The index of the log's newest record. `excessBytes` never drops that record. */
   lastIndex: u64,
 });
 export type Trim = codec.ValueOf<typeof TRIM>;

@@ -9,9 +9,11 @@
  *   page  u64 id of the log, u8 isClosed, u64 its first index, u64 its next index, its EPOCHS, u64 index of the page's
  *         first record, and the records in the format of records.ts
  *
- * If the next record is long (over 2 MiB), the page has only its header, and the reader fetches its bytes with
- * PART_QUERY. If the records are in data blobs, the answer may have read tokens in place of records. The reader then
- * fetches the records directly from the scribes (flushed-page.ts).
+ * There are two special answers:
+ * - If the first wanted record is long (over 2 MiB), the page holds only that record's header. The reader fetches the
+ *   record's bytes with PART_QUERY.
+ * - If the records are in data blobs, the answer may have read tokens in place of records. The reader then fetches the
+ *   records directly from the scribes (flushed-page.ts).
  */
 
 import { ByteReader, u32At } from '../../../wire/byte-reader.ts';
@@ -82,8 +84,8 @@ export interface LogStatus {
   /** Index of the newest record, or `firstIndex - 1` if there is none. */
   readonly lastIndex: number;
   /**
-   * The `logId` of the record at `lastIndex`, or 0 if the log does not exist. The options `after` and `basedOn` need
-   * both `logId` and the index to identify a record.
+   * The `logId` of the record at `lastIndex`, or 0 if the log does not exist. Pass it together with `lastIndex` to name
+   * that record in the option `after` or `basedOn`.
    */
   readonly logId: number;
   /** The newest fence that `acquire` has returned, or 0 if `acquire` was never called. */
@@ -189,7 +191,7 @@ export const LIST_QUERY = tagged(QUERY.list, struct({ prefix: NAME_OR_NOTHING_FI
 const DATA_BLOB_USAGE = struct({ id: u64, bytes: u32, usedBytes: u64, hasOutOfLineValues: flag });
 export type DataBlobUsage = codec.ValueOf<typeof DATA_BLOB_USAGE>;
 
-/** Lists the data blobs that the named logs need. Scribes may delete any unlisted one with an id up to `through`. */
+/** Lists the data blobs that the named logs still need, so that scribes can delete the others (see `through`). */
 export const CATALOG = struct({
   /** Index of the log entry that holds the most recently applied operation. A newer catalog has a higher index. */
   index: u64,
@@ -224,9 +226,9 @@ export function decodeCatalog(answer: Uint8Array): Catalog & DataBlobCatalog {
 }
 
 /**
- * What the state machine reports to the worker's `LogServer` after each batch of entries: the names of the changed
- * logs, separated by spaces, or null if no command was applied. During a hold after a restore, when nothing expires,
- * the names are wrapped in an object. At other times they are not, because a plain string is cheaper to send.
+ * What the state machine reports to the worker's `LogServer` after each batch of entries. Normally this is the names of
+ * the changed logs, separated by spaces, or null if no command was applied. While the cluster is on hold after a
+ * restore, that value is wrapped in an object. The object is not always used, because a string is cheaper to send.
  */
 export type LogsReport = string | null | { readonly isHeld: true; readonly changed: string | null };
 

@@ -151,8 +151,8 @@ export interface AppendToStream {
   /** The index that the first record must get. 0 accepts any index. */
   readonly at: number;
   /**
-   * If `at` comes from a client's offset, this is the offset's other part: the id of the log epoch that must hold the
-   * record before `at` (see `isOffsetOf`). 0 accepts any epoch.
+   * The id of the log epoch that must hold the record before `at`. 0 accepts any epoch. A client's offset supplies both
+   * `at` and `origin` (see `isOffsetOf`).
    */
   readonly origin: number;
   readonly closes: boolean;
@@ -209,9 +209,10 @@ export function mediaTypeOf(contentType: string): string {
 }
 
 /**
- * Returns the extra time that a stream lives beyond its TTL: a tenth of the TTL, and at most a minute. Every read must
- * renew the TTL, but each renewal costs a write to the log. So after a renewal, a server skips further renewals for
- * this long. The extra time makes up for those, so that the stream still lives for a full TTL after the last read.
+ * Returns the grace period that a stream lives beyond its TTL: a tenth of the TTL, and at most a minute.
+ *
+ * A stream must live for a full TTL after its last read, but renewing the TTL costs a write to the log. Thanks to the
+ * grace period, a server that has just renewed the TTL can serve reads for this long without renewing it again.
  */
 export const graceMillis = (ttlSeconds: number): number => Math.min(ttlSeconds * 100, 60_000);
 

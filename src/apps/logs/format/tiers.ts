@@ -49,9 +49,10 @@ const RUN = { firstIndex: u64, count: u32, bytes: u32, oldestMillis: u64 };
 /** An extent is a run together with its place in a data blob. */
 const EXTENT = struct({ dataBlob: u64, offset: u32, ...RUN });
 /**
- * The value of `dataBlob` for an extent that is still in memory, with its bytes in `records`. An out-of-line value
- * becomes an extent as soon as it is appended. If the log has unflushed records at that time, they must come before
- * that extent, so they are turned into in-memory extents.
+ * The value of `dataBlob` for an extent that is still in memory, with its bytes in `records`.
+ *
+ * A log's extents always come before its tail, which holds the unflushed records. But an out-of-line value becomes an
+ * extent as soon as it is appended. To keep the order, the records in the tail first become in-memory extents.
  */
 export const IN_MEMORY = 0;
 export type Extent = codec.ValueOf<typeof EXTENT> & { readonly records?: Uint8Array };

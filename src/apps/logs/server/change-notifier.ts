@@ -1,9 +1,10 @@
 /**
  * Answers a client's question "which logs with this prefix have changed since I last asked?", so that one request can
- * wait for any number of logs. Each worker numbers the changes that it applies, and keeps these numbers only in memory.
- * Each answer contains a mark: the id of this notifier and the last change number that the answer covers. The client
- * sends the mark back with its next request. If the mark is too old or from another worker, the answer says that any
- * log may have changed.
+ * wait for any number of logs.
+ *
+ * Each worker numbers the changes that it applies, and keeps these numbers only in memory. Each answer contains a
+ * "mark": the id of this notifier and the last change number that the answer covers. The client sends the mark back
+ * with its next request. If the mark is too old or from another worker, the answer says that any log may have changed.
  */
 
 import { randomHex } from '../../../base/random.ts';
@@ -17,7 +18,7 @@ const MAX_REMEMBERED_LOGS = 2 ** 17;
 /** Maximum number of names in an answer. It keeps the answer below 1 MiB. */
 const MAX_NAMES = 4096;
 
-/** The key in `Waiters` for requests that wait on a prefix. It ends in a space, so it never equals a log's name. */
+/** The key in `Waiters` for requests that wait on a prefix. No log's name has a space, so no name equals this key. */
 const keyOf = (prefix: string): string => `${prefix} `;
 
 export class ChangeNotifier {
@@ -28,8 +29,8 @@ export class ChangeNotifier {
   /** Null until the first query, so that changes are not tracked if no client needs them. */
   #recent: RecentChanges | null = null;
   /**
-   * Number of waiting requests, by the length of their prefix. To find the requests that wait for a changed log,
-   * `changed` shortens the log's name to each of these lengths and looks up the result.
+   * Number of waiting requests, by the length of their prefix. When a log changes, only the prefixes of its name that
+   * have one of these lengths need to be looked up in `Waiters`.
    */
   readonly #lengths = new Map<number, number>();
 

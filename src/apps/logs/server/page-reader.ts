@@ -33,8 +33,8 @@ import { readTokenPage } from './read-token-page.ts';
  */
 const MAX_FLUSHED_READS = 16;
 /**
- * A data blob may be unreadable because compaction has just moved its records. The worker then catches up with the
- * replicated log to learn their new place (see `#resolve`). This is the timeout for catching up.
+ * How long the worker may take to catch up with the replicated log after it has failed to read a data blob. Compaction
+ * may have just moved the records, and the worker catches up to learn their new place (see `#resolve`).
  */
 const BARRIER_MILLIS = 5000;
 const INDEX_BYTES = 8;

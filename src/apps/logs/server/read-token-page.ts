@@ -33,12 +33,12 @@ export async function readTokenPage(
 }
 
 /**
- * Returns the extents to cover with read tokens: the first extents of the page, as many as fit into `readTokenBytes`.
- * The first extent is taken even if it is larger.
+ * Returns the extents to cover with read tokens. They are the first extents of the page, up to two bounds:
+ * - Together they must fit into `readTokenBytes`, except that the first extent may be larger.
+ * - They must not reach beyond the `limit` records that the reader wants, because a token covers whole extents.
  *
- * An empty list means that the worker must deliver the records itself. That is always so for a read that starts at a
- * given time. A token covers all records of an extent, so the list ends before an extent that reaches beyond the
- * reader's `limit`.
+ * An empty list means that the worker must deliver the records itself. A read that starts at a given time
+ * (`sinceMillis`) always gets an empty list.
  */
 function wantedOf(
   { extents, head }: FlushedPage,
@@ -73,9 +73,9 @@ function rangesOf(extent: Extent): DataBlobRange[] {
 }
 
 /**
- * Groups the byte ranges of the extents into requests of at most PAGE_BYTES each. A larger range gets a request of its
- * own. Each request gets one read token. Requests are kept small so that they can be spread over several scribes, and
- * do not delay a scribe's appends for long.
+ * Groups the byte ranges of the extents into requests to the scribes. Each request gets one read token. A request has
+ * at most PAGE_BYTES, unless it consists of one larger range. Small requests can be spread over several scribes, and do
+ * not delay a scribe's appends for long.
  */
 function requestsFor(extents: readonly Extent[]): DataBlobRange[][] {
   const requests: DataBlobRange[][] = [];

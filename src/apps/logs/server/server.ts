@@ -146,8 +146,10 @@ export class LogServer implements BuiltInService {
   }
 
   /**
-   * Called after the state machine has applied a batch. Wakes the requests that wait for the logs that have changed.
-   * `given` is a `LogsReport`: the names of those logs, wrapped in an object while expiry is on hold after a restore.
+   * Called after the state machine has applied a batch. Wakes the requests that are waiting on any changed log.
+   *
+   * @param given A `LogsReport`, which names the changed logs. It is normally a string of names separated by spaces.
+   *   While expiry is on hold after a restore, it is an object with that string in its field `changed`.
    */
   applied(given: unknown): void {
     const report = given as LogsReport | undefined;
@@ -170,8 +172,8 @@ export class LogServer implements BuiltInService {
   /** Called when the worker's role or the cluster's configuration has changed. */
   changed(): void {
     this.#flusher.roleChanged();
-    // Refresh the summary, because it counts the bytes in cold data blobs, and the configuration says which blobs are
-    // cold. The argument is the list of changed logs, which is empty here.
+    // The configuration says which data blobs are cold, and the summary counts their bytes, so refresh the summary.
+    // The empty string means that no log has changed.
     this.#summary.applied('');
     this.#planSweep();
   }
@@ -232,11 +234,11 @@ class WaitingPages {
         return await this.#page(query);
       },
       isFinal: (page) => {
-        // If the answer says where in the data blobs the records lie (their extents), there is something to read.
+        // An answer that lists extents (places in data blobs) instead of records also means that records exist.
         if (namesExtents(page)) return true;
         const head = decodePageHead(page);
         firstId ??= head.id;
-        // The id changes if the log is created or deleted during the wait, which also ends the wait.
+        // Also stop waiting if the log's id has changed, which means that the log was created or deleted meanwhile.
         return head.id !== firstId || isWorthSending(head, query);
       },
     });

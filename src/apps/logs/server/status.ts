@@ -26,7 +26,7 @@ export interface LogStats {
   readonly records: number;
   /** The size of its records, with 12 bytes of header for each. */
   readonly bytes: number;
-  /** Records appended in about the last second. It is 0 if the summary's previous refresh did not measure this log. */
+  /** Records appended in about the last second. It is 0 until the log's size was measured twice in a row. */
   readonly recordsPerSecond: number;
 }
 
@@ -39,21 +39,21 @@ export interface GroupStats extends GroupStatus {
 }
 
 /**
- * A summary of the named logs, refreshed once a second. The refreshes go through all logs, 5,000 at a time, so `bytes`
- * and `largest` can be out of date. With 50,000 logs, for example, one pass over all of them takes 10 seconds.
+ * A summary of the named logs, refreshed once a second. Each refresh measures the next 5,000 logs, so `bytes` and
+ * `largest` can be out of date. With 50,000 logs, for example, it takes 10 seconds to measure them all.
  */
 export interface LogsStatus {
   /** How many logs there are. */
   readonly count: number;
   /** Total size of the records of all logs, in memory and in data blobs. */
   readonly bytes: number;
-  /**
-   * Where the records are. `tailBytes` is the size of those in each worker's memory. `dataBlobs` is the number of data
-   * blobs, and `dataBlobBytes` is their total size.
-   */
+  /** Where the records are. */
   readonly storage?: {
+    /** The size of the records in each worker's memory. */
     readonly tailBytes: number;
+    /** The number of data blobs. */
     readonly dataBlobs: number;
+    /** The total size of the data blobs. */
     readonly dataBlobBytes: number;
     /** The part of `dataBlobBytes` that is cold: it is in the archive, and scribes need not keep it. Absent if 0. */
     readonly coldBytes?: number;
@@ -108,8 +108,8 @@ const FAILING_FLUSH: AlarmKind = {
 };
 
 /**
- * Raises or clears the alarms of named logs. Only the leader raises alarms about the replicated state, because every
- * worker would report the same.
+ * Raises or clears the alarms of named logs. The replicated state is the same on every worker, so only the leader
+ * raises alarms about it, to avoid duplicates.
  */
 export function updateLogsAlarms(alarms: Alarms, logs: LogsStatus, leads: boolean): void {
   const { isHeld, flushError } = logs;

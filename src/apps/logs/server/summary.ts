@@ -48,8 +48,10 @@ export class LogSummary {
    */
   #sample = { lists: [] as string[], stride: 1, seen: 0 };
   /**
-   * The current pass. `after` is the name of the last log that it has measured, and is empty between passes. `bytes` is
-   * the total size of its slices so far. `isOutdated` is true if a log has changed since the pass began.
+   * The current pass.
+   * - `after`: the name of the last log that the pass has measured. Empty between passes.
+   * - `bytes`: the total size of the logs in its slices so far.
+   * - `isOutdated`: whether a log has changed since the pass began.
    */
   readonly #pass = { after: '', bytes: 0, isOutdated: false };
   /** Whether the first pass has finished. Until then, slices are measured without a pause. */

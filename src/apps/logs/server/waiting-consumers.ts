@@ -44,16 +44,16 @@ export class WaitingConsumers {
   }
 
   /**
-   * Waits until the group has work for this consumer, and resolves with an encoded `Offer`. After a timeout, that offer
-   * has no records.
+   * Waits until the group has work for this consumer, and resolves with an encoded `Offer`. If `query.waitMillis`
+   * passes first, resolves with an offer of no records.
    */
   async offer(query: OfferQuery, caller: Caller): Promise<Uint8Array> {
     const question = OFFER_QUERY.encode({ ...query, nowMillis: this.#clock.loggedMillis() });
     const answer = await this.#host.read(question, caller.timeoutMillis);
     const first = OFFER.decode(answer);
     if (first === null || query.waitMillis === 0) return answer;
-    // `#waiters` holds requests until a log with a given name changes. Wait for a made-up name, so that only `wake`
-    // below wakes this request. The name contains a space, which no real log's name can.
+    // `#waiters` suspends a request until it is told that a certain log has changed. Give it a made-up log name, which
+    // only `wake` below reports as changed. The name contains a space, so no real log can have it.
     const waitName = `consumer ${++this.#lastWaiter}`;
     let outcome = null as Outcome | null;
     const wake = (given: Outcome): void => {
@@ -105,8 +105,9 @@ class Queue {
   /** The time at which the queue stops expecting the woken consumers to reserve the `#promised` records. */
   #promisedUntil = 0;
   /**
-   * The queue wakes enough consumers for this many times the available records. The factor doubles whenever the woken
-   * consumers reserve nothing in time, so that a connected consumer is reached quickly even if many have disconnected.
+   * The queue wakes enough consumers to reserve `#overbooking` × the number of available records. This factor doubles
+   * whenever the woken consumers reserve nothing in time. That quickly reaches a consumer that is still connected,
+   * even if many have disconnected.
    */
   #overbooking = 1;
   /** The group's running total of reserved records, as of the last offer. An increase shows that consumers respond. */
@@ -157,8 +158,8 @@ class Queue {
   /** Wakes enough consumers to reserve the records of `offer`, and schedules the next check. */
   #share(offer: Offer): void {
     const now = this.#clock.now();
-    // Exhausted records have used up `maxDeliveries`, and a consumer must move them to the dead-letter log. Together
-    // they count as one available record.
+    // Exhausted records have used up `maxDeliveries`, and must be moved to the dead-letter log. One consumer is enough
+    // to move them all, so together they count as one available record.
     const available = offer.ready + Math.min(1, offer.exhausted.length);
     if (offer.taken > this.#taken || available === 0) {
       this.#promised = available === 0 ? 0 : Math.max(0, this.#promised - (offer.taken - this.#taken));

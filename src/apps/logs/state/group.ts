@@ -1,7 +1,6 @@
 /**
- * The replicated state of one consumer group. It stores the index of the first record that no consumer has taken yet,
- * and the pending records: those that were taken and not acknowledged. It has only indexes, never the bytes of a
- * record.
+ * The replicated state of one consumer group. The group stores the index of the first record that no consumer has taken
+ * yet. It also tracks the "pending" records, which were taken but not acknowledged. It never stores a record's bytes.
  *
  * A record goes through these steps:
  * 1. A consumer reserves the record, and gets a token: a number that it must present in later operations on the record.
@@ -16,7 +15,7 @@
  * and is reserved only on its own, never together with other records.
  *
  * A record that has used up `maxDeliveries` is "exhausted". It is copied to the dead-letter log, and the copy is called
- * a "letter". A user can later "send back" letters to the group, which then delivers their records again.
+ * a "letter". A user can later "send back" a letter, which makes the group deliver the letter's record again.
  */
 import type { ByteReader } from '../../../wire/byte-reader.ts';
 import type { ByteWriter } from '../../../wire/byte-writer.ts';
@@ -65,8 +64,8 @@ interface Pending {
   isRefused: boolean;
   isSuspect: boolean;
   /**
-   * True if the record gets another delivery even after it has reached `maxDeliveries`, because its handler may not
-   * have begun in the latest delivery. See `deliverShared` and `cancel` in `settle`.
+   * True if the record gets another delivery even after it has reached `maxDeliveries`. A record is excused if its
+   * latest delivery may not have reached the handler: it was cancelled, or was a first `deliverShared` (see `settle`).
    */
   isExcused: boolean;
 }
@@ -104,8 +103,8 @@ export class Group {
   /** The records that were sent back and are not pending yet. They are handed out before new records. */
   readonly #queued = new Set<number>();
   /**
-   * A counter that increases by one for each record that is reserved, and for each attempt to move a record to the
-   * dead-letter log. After a worker has sent offers, a rise in this counter shows that consumers are acting on them.
+   * Counts the reserved records and the attempts to move a record to the dead-letter log. A worker watches this counter
+   * to see whether consumers act on its offers.
    */
   #taken = 0;
   #deadLetters = 0;
@@ -180,7 +179,7 @@ export class Group {
     const record = this.#pending.get(index);
     if (token === 0 || record === undefined || (token !== record.token && token !== record.reservation)) return false;
     const isDelivered = token === record.token;
-    // If the token is that of the current delivery, its consumer is alive, even if it has missed the deadline. Cancel
+    // The consumer of the current delivery has responded, so it is alive, even if it has missed the deadline. Cancel
     // any reservation that another consumer has made since the deadline.
     if (isDelivered) record.reservation = 0;
     switch (kind) {
@@ -220,10 +219,10 @@ export class Group {
    * Moves a record to the dead-letter log by calling `append`, if the record is exhausted and due. Returns whether the
    * record moved. If `append` returns false, the record stays pending, and is due again after `ackMillis`.
    *
-   * A record that is too long for a command is moved in two steps, each of which calls this method. In the first step,
-   * `append` returns false, and the consumer only learns what it needs to build the letter. In the second step, the
-   * consumer supplies the finished letter.
-   * @param isSecondStep True for that second step, which need not wait until the record is due again.
+   * A record that is too long for a command is moved with two calls of this method:
+   * 1. `append` returns false. The consumer only learns what it needs to build the letter.
+   * 2. `append` stores the letter that the consumer has built.
+   * @param isSecondStep True for the second call, which need not wait until the record is due again.
    */
   moveDeadLetter(
     index: number,
@@ -278,9 +277,9 @@ export class Group {
     const exhausted: Located[] = [];
     let ready = 0;
     let dueMillis = 0;
-    // If a suspect is due, `limit` caps `ready` at what one call of `reserve` takes: the records before the suspect, or
-    // else the suspect alone. The reason is that the worker wakes only as many consumers as it needs for `ready`
-    // records. Without the cap, it would expect one consumer to take the later records too, and would wake no other.
+    // The worker wakes only as many consumers as it needs for `ready` records. But one call of `reserve` stops at a
+    // suspect: it takes the records before the suspect, or else the suspect alone. So `limit` caps `ready` at that
+    // number. Without the cap, the worker would expect one consumer to take the later records too, and wake no other.
     let limit = Number.POSITIVE_INFINITY;
     for (const [index, record] of this.#pending) {
       if (record.dueMillis > nowMillis) dueMillis = Math.min(dueMillis || record.dueMillis, record.dueMillis);
@@ -319,8 +318,8 @@ export class Group {
 
   /**
    * Whether the group needs an operator: records were trimmed before it finished them, or a record could not be moved
-   * to the dead-letter log. Only the oldest pending record is checked for a failed move, because such a record stays
-   * pending and eventually becomes the oldest.
+   * to the dead-letter log. Checking the oldest pending record is enough for the second case: a record that cannot be
+   * moved stays pending, and so eventually becomes the oldest.
    */
   isStuck(span: Span): boolean {
     const [oldest] = this.#pending.values();

@@ -49,7 +49,7 @@ const DEFAULTS: GroupSettings = { ackMillis: 30_000, maxPending: 1000, maxDelive
 const MAX_GROUPS_IN_LOG = 100;
 /**
  * The limit for the sum of `maxPending` over all groups. (`maxPending` is how many unacknowledged records a group may
- * have.) A group counts with its full `maxPending` from when it is opened, so no group can starve another later.
+ * have.) Opening a group reserves its full `maxPending`, used or not, so that no other group can starve it later.
  */
 const MAX_RESERVED = 1_000_000;
 /** A group with a smaller `maxPending` still counts this much towards MAX_RESERVED. This caps the number of groups. */
@@ -227,11 +227,11 @@ export class Groups {
   }
 
   /**
-   * Moves a record to the group's dead-letter log. Normally the operation `deadLetter` carries the record's bytes. A
-   * record that is too long for this takes two operations:
-   * 1. `deadLetter` without the bytes moves nothing. The `details` of its answer give the number of deliveries, and say
-   *    whether the dead-letter log holds JSON. With these, the consumer builds the dead letter itself.
-   * 2. `longDeadLetter` appends that dead letter.
+   * Moves a record to the group's dead-letter log. Normally this takes one `deadLetter` operation, which carries the
+   * record's bytes. If the record is too long for that, the consumer sends two operations:
+   * 1. A `deadLetter` operation without the bytes, which moves nothing. The `details` of the answer give the number of
+   *    deliveries, and say whether the dead-letter log holds JSON. The consumer needs both to encode the dead letter.
+   * 2. A `longDeadLetter` operation, which appends the encoded dead letter.
    */
   #moveDeadLetter(group: Group, operation: MoveDeadLetter, context: EntryContext): Answer {
     const { log, index } = operation;
@@ -253,8 +253,8 @@ export class Groups {
   /**
    * Returns a new number, for use as a group's id or as the token that identifies a consumer's reservation of records.
    *
-   * The number is at least the index of the log entry that is being applied, because indexes jump ahead after a
-   * restore. A restored cluster thus never repeats a number that the original cluster gave out after the backup.
+   * A cluster that is restored from a backup must not repeat a number that the original cluster gave out later. Log
+   * indexes jump ahead after a restore, so the number is made at least as high as the index of the current entry.
    */
   #nextNumber({ index }: EntryContext): number {
     this.#lastNumber = Math.max(this.#lastNumber + 1, index);

@@ -170,12 +170,11 @@ function pageOf(records: Records, head: Uint8Array, from: number, limit: number)
   const extents: Extent[] = [];
   let position = records.positionOf(from);
   let bytes = 0;
-  // Some extents are not in a data blob yet, and carry their records with them. Those records become part of the
-  // answer, so the list also ends when they reach PAGE_BYTES.
+  // An extent that is not in a data blob yet (see IN_MEMORY) contains its records, and so adds them to the answer. The
+  // list therefore also ends when such records reach PAGE_BYTES.
   let bytesInMemory = 0;
-  // List at least two extents. If a read asks for the records since a given time, `from` may lie before the first such
-  // record (see `indexSince`). All records of the first extent may then be too old, and the page would be empty without
-  // a second extent.
+  // List at least two extents. For a read of the records since a given time, `from` is only a lower bound (see
+  // `indexSince`). All records of the first extent may be too old, so that extent alone could give an empty page.
   const wantsMore = (): boolean =>
     extents.length < 2 || (bytes < LISTED_BYTES && bytesInMemory < PAGE_BYTES && extents.length < MAX_LISTED_EXTENTS);
   for (; position < records.extents.length && wantsMore(); position++) {

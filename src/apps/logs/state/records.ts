@@ -1,15 +1,16 @@
 /**
  * The records of one named log, as the state machine holds them. The newest records are in memory, in the tail. Older
- * ones are described by a list of extents. An extent is a run of records in one data blob, or sometimes in memory until
- * the next flush (see `#sealTail`). One `Ledger` counts the bytes that all logs use in memory and in data blobs.
+ * ones are described by a list of extents. An extent is a run of records in one data blob. An "in-memory extent" is the
+ * exception: it holds its records itself until they are flushed. One `Ledger`, shared by all logs, counts the bytes in
+ * memory and in data blobs.
  *
- * The state machine cannot read a data blob, so it cannot split an extent. Two kinds of extent therefore contain
- * records that are not part of the log, until the leader rewrites these extents:
+ * The state machine cannot read a data blob, so it cannot split an extent. In two cases, an extent therefore contains
+ * records that are not part of the log, until the leader rewrites the extent:
  *
  * - After a trim, the first extent may begin with dropped records. `firstIndex` hides them.
- * - A fork is a log that starts with the records of another log, and shares its extents. The last shared extent may
- *   have a "foreign end": records that the other log got after the fork point. They are hidden because an extent is
- *   only valid up to the index at which the next extent, or the tail, begins.
+ * - A fork is a log that starts with the records of an original log, and shares the original's extents. The last shared
+ *   extent may have a "foreign end": records that the original got after the fork point. The fork hides that end by
+ *   using each extent only up to the index at which its next extent, or its tail, begins.
  */
 import type { ByteReader } from '../../../wire/byte-reader.ts';
 import type { ByteWriter } from '../../../wire/byte-writer.ts';
@@ -29,8 +30,8 @@ export class Records {
   readonly extents: Extents;
   readonly tail = new Tail();
   /**
-   * The Raft entries in which the in-memory records arrived. The scribes have these entries on disk, so a flush can
-   * tell them to copy the records from there, and need not send the bytes again. Null if no origin is known.
+   * The Raft entries in which the in-memory records arrived, or null if none is known. The scribes have these entries
+   * on disk. A flush can therefore tell the scribes to copy the records from disk, instead of sending the bytes again.
    */
   origins: Origins | null = null;
   readonly #ledger: Ledger;
@@ -120,8 +121,8 @@ export class Records {
   }
 
   /**
-   * Returns the records before `nextIndex` for a new log. The fork shares the extents and gets a copy of the tail. It
-   * does not inherit `retention`.
+   * Creates the `Records` of a fork, which starts with this log's records before `nextIndex`. The fork shares the
+   * extents and gets a copy of the tail. It does not inherit `retention`.
    */
   fork(nextIndex: number): Records {
     const fork = new Records(this.#ledger);
@@ -171,11 +172,11 @@ export class Records {
   }
 
   /**
-   * Makes `extent` the new place of the records that a flush or a compaction has copied to it. Releases their old
-   * place, which is either the start of the tail, or one or more whole extents.
+   * Called when a flush or a compaction has copied records to a data blob. `extent` describes the copy, which replaces
+   * either the start of the tail, or one or more whole extents. The copy may begin with records that have been trimmed
+   * since it was made.
    *
    * Returns false, and changes nothing, if the indexes, size or time of `extent` do not match the records of this log.
-   * `extent` may begin with records that were trimmed after the copy was made.
    */
   place(extent: Extent): boolean {
     const end = extent.firstIndex + extent.count;
@@ -227,9 +228,12 @@ export class Records {
   }
 
   /**
-   * Drops the records before `firstIndex`, which may lie in the middle of an extent. The leader has read the extent at
-   * `dataBlob` and `offset`, and found that the record `firstIndex` begins `skip` bytes into it. If that extent is
-   * still the log's first, it is shortened by `skip` bytes, so that the dropped records no longer count as used space.
+   * Drops the records before `firstIndex`, and also removes them from the front of the first extent, so that they no
+   * longer count as used space.
+   *
+   * This needs the byte position of the record `firstIndex`, which the leader has found by reading the extent: the
+   * record begins `skip` bytes into it. `dataBlob` and `offset` identify the extent that was read. If the log now has
+   * a different first extent, the records are dropped but no extent is shortened.
    */
   cut({ firstIndex, dataBlob, offset, skip, oldestMillis }: Cut): void {
     this.truncatePrefix(firstIndex - 1);
@@ -250,7 +254,7 @@ export class Records {
     this.extents.replace(0, 1, [{ dataBlob, offset: offset + skip, firstIndex, count, bytes, oldestMillis }]);
   }
 
-  /** Writes this object's part of a snapshot, except for the records of the tail, which `snapshot` yields. */
+  /** Writes this object's part of a snapshot. The tail's records are left out; the method `snapshot` yields them. */
   describe(writer: ByteWriter): void {
     writer.u64(this.#firstIndex);
     RETENTION.write(writer, this.retention);

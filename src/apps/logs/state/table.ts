@@ -7,9 +7,9 @@
  * read them, but cannot append to them.
  *
  * Restoring a cluster from an archive can lose the newest entries, the "lost history". Clients may still remember log
- * ids and fences from that history, so these numbers must not be given out again. After such a restore, the indexes of
- * the replicated log jump far ahead. The table makes ids and fences jump with them: it never gives out a number below
- * the index of the entry that it is applying.
+ * ids and fences from that history, so these numbers must not be given out again. The table therefore never gives out
+ * an id or a fence below the index of the entry that it is applying. A restore makes that index jump far ahead, so ids
+ * and fences jump too.
  */
 
 import type { RestoreMark } from '../../../core/types.ts';
@@ -104,8 +104,8 @@ export class LogTable {
    */
   readonly #declared = new Set<string>();
   /**
-   * The highest fence so far. All logs share this counter, so a fence never becomes valid again after its log is
-   * deleted.
+   * The highest fence so far. All logs share this counter, so an old fence stays invalid even if its log is deleted and
+   * created again.
    */
   #lastFence = 0;
   /** The highest id of a log or of an epoch (see ../format/epochs.ts) so far. */
@@ -128,7 +128,10 @@ export class LogTable {
     return this.#isHeld ? { isHeld: true, changed } : changed;
   }
 
-  /** Whether expiry and retention are suspended. A restore with `--hold` begins the hold, and `releaseHold` ends it. */
+  /**
+   * Whether a hold is in force, which suspends expiry and retention. Restoring the cluster with `--hold` begins a hold,
+   * and the operation `releaseHold` ends it.
+   */
   get isHeld(): boolean {
     return this.#isHeld;
   }
@@ -158,15 +161,15 @@ export class LogTable {
   }
 
   /**
-   * Called after the cluster was restored. Begins a new epoch in every log, and a hold if the restore requested one. A
-   * hold that is already in force continues, so that restoring or recovering a held cluster makes no records expire.
+   * Called after the cluster was restored. Begins a new epoch in every log. Also begins a hold (see `isHeld`) if the
+   * restore requested one. An earlier hold stays in force, so that another restore does not make records expire.
    */
   clusterRestored({ holds }: RestoreMark, { index }: EntryContext): void {
     this.#isHeld ||= holds;
     this.#lastId = Math.max(this.#lastId, index);
     for (const log of this.#logs.values()) {
       const firstIndex = log.records.nextIndex;
-      // Never reuse the last epoch, even if it is empty: it may have had records in the lost history.
+      // Never continue the last epoch, even if it is empty here: it may have had records in the lost history.
       log.epochs = epochsBefore(log.epochs, firstIndex).concat({ id: ++this.#lastId, firstIndex });
     }
   }
@@ -286,8 +289,8 @@ export class LogTable {
     const log = existing ?? this.#open(name);
     this.#store(log, records, timestampMillis);
     if (cursor !== null) this.#moveCursor(log, cursor);
-    // `records.isJson` says that the client has checked that its records are JSON. Only a JSON stream needs that check.
-    // For any other log, `details: [1]` tells the client that it can skip the check from now on.
+    // `records.isJson` means that the client has validated its records as JSON, which only a JSON stream requires.
+    // For any other log, `details: [1]` tells the client that it can skip this validation from now on.
     const wasCheckNeedless = isOutOfLine(records) && records.isJson && !this.streams.isJson(log.id);
     return wasCheckNeedless
       ? { status: STATUS.done, value: nextIndex, details: [1] }
@@ -376,8 +379,11 @@ export class LogTable {
   }
 
   /**
-   * Yields a snapshot in pieces. The first piece holds the table's counters and its ledger of data blobs. Then come the
-   * description and the tail of each log, then the consumer groups, and last the streams.
+   * Yields a snapshot in pieces, in this order:
+   * - the table's counters and its ledger of data blobs;
+   * - for each log, its description and then its tail;
+   * - the consumer groups;
+   * - the streams.
    */
   *snapshot(): Generator<Uint8Array, void> {
     const head = new ByteWriter(32);

@@ -12,10 +12,10 @@
  * The slices of a value such as a list go from its end to its beginning. Reading forwards might never finish while
  * clients keep appending.
  *
- * Every Redis server, even a replica, hides keys that have expired by its own clock, so two servers can disagree about
- * a key that is about to expire. The leader therefore picks a time in the near future, `horizon`, and on all servers
- * everything that expires before that time counts as absent. A digest is valid only if it was computed before
- * `horizon`, because later a server may hide keys that should count.
+ * Every Redis server, even a replica, hides keys that have expired by its own clock. So two servers can disagree about
+ * a key that is about to expire. To prevent this, the leader picks a time in the near future, `horizon`. On all
+ * servers, whatever expires by that time counts as absent. A digest is valid only if it was computed before `horizon`,
+ * because a server may afterwards hide further keys.
  */
 export const DIGEST_SCRIPT = String.raw`#!lua flags=no-writes,allow-stale
 local call = redis.call

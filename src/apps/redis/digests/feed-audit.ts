@@ -1,6 +1,6 @@
 /**
- * Detects a Redis server that has diverged from the log while the worker feeds it, that is, replays the leader's logged
- * changes ("effects") into it. Such a server must execute every effect, and no other write.
+ * Detects that a Redis server has diverged from the log. A worker "feeds" its server by replaying the leader's logged
+ * changes ("effects") into it. The server must execute every effect, and no other write.
  *
  * Comparing state hashes is not enough to check this: the hashes leave some data out, and the leader logs no hash while
  * its own state is unchanged. So this class watches two counters in the server's `INFO`: the number of writes, and the

@@ -6,8 +6,9 @@
  * reads some "slices", which are parts of a key's value (see digest-script.ts). The digests of these slices form a
  * "check", which describes the data at one byte offset of the server's replication stream.
  *
- * The leader logs the check as a state hash, right after the stream's commands ("effects") up to that offset. When a
- * learner reaches that entry, its server computes the digests of the same slices and compares them with the check.
+ * The log holds the commands of that stream, which are called "effects". The leader logs the check as a state hash,
+ * right after the last effect before the check's offset. When a learner reaches the state hash, its server computes
+ * the digests of the same slices and compares them with the check.
  */
 
 import { idleClock, systemClock } from '../../../base/clock.ts';
@@ -150,8 +151,8 @@ export function without(check: Check, keys: ReadonlySet<string>): Check {
 }
 
 /**
- * Runs one step of the walk on the leader's server. `from` is `next` of the previous step, or empty for the first step.
- * Rejects if the server refuses or is gone.
+ * Runs one step of the walk on the leader's server. Rejects if the server refuses or is gone.
+ * @param from - The previous step's `next`, or empty for the first step.
  */
 export async function takeStep(control: Control, from: Uint8Array): Promise<Step> {
   const reply = await control.retry(command('EVAL_RO', STEP_SCRIPT, '0', from));
@@ -175,8 +176,9 @@ const BYTES_PER_MILLI = 64;
  * Logs checks that cover all the leader's keys, slowly enough that clients do not notice. Resolves when the last check
  * is committed. Never settles if `barrier` is closed before that. Rejects if the server refuses or is gone.
  *
- * `unrepaired` returns the keys to leave out. The effects of a few Redis commands do not reproduce the leader's data,
- * so their keys are expected to differ on learners until exactness/repair.ts has replicated those keys again.
+ * @param unrepaired - Returns the keys to leave out, because they are expected to differ on learners. A few Redis
+ *   commands have effects that do not reproduce the leader's data. A key that such a command has changed differs until
+ *   exactness/repair.ts has replicated it again.
  */
 export function logStateHashes(
   control: Control,

@@ -1,12 +1,13 @@
 /**
- * Makes Redis replicate two changes to keys of the type "stream". It normally replicates neither:
- * - A command such as XREADGROUP creates a consumer, but returns no entries.
- * - An entry is delivered again, which raises its delivery count.
+ * Makes Redis replicate two changes to the consumer groups of its streams. By itself, Redis replicates neither:
+ * - the creation of a consumer by a command, such as XREADGROUP, that returns no entries;
+ * - the higher delivery count of an entry that is delivered again.
  *
- * The leader scans the raw bytes of client requests for commands that can cause these changes. Each match yields a
- * "guess": a stream, group and consumer that may have changed. To "repair" a guess, a script reads the consumer's state
- * from the leader's Redis server, and writes it again with commands that Redis does replicate. A guess can be wrong,
- * for example if a client stores a value that looks like a request. Repairing a wrong guess changes no data.
+ * The leader scans the raw bytes of client requests for commands that can cause these changes. From each such command
+ * it makes a "guess", which names a stream, group and consumer that may have changed. To "repair" a guess, a script
+ * reads the consumer's state from the leader's Redis server, and writes it again with commands that Redis does
+ * replicate. A guess can be wrong, for example if a client stores a value that looks like a request. Repairing a wrong
+ * guess changes no data.
  *
  * The scan cannot parse commands in scripts, or in Redis's plain-text inline format. command-monitor.ts reports those.
  */
@@ -33,39 +34,40 @@ const REQUEST = new RegExp(
 const RESTORES_LIBRARY = /\$7\r\nrestore\r\n\$(?!10\r)\d+\r/iy;
 /**
  * This many bytes at the end of a chunk of client input are scanned again with the next chunk, because a request may
- * span both chunks. The overlap is left out if the chunk is smaller than OVERLAP and seems to be complete: it ends with
- * a newline, and no request that the scan has matched is cut off.
+ * span both chunks. Nothing is scanned again after a chunk that seems complete: it is smaller than OVERLAP, it ends
+ * with a newline, and it does not end inside a request that the scan has matched.
  */
 const OVERLAP = 1024;
 /**
- * A guess for which `repair` finds nothing is dropped after this many tries. One try is not enough, because the server
- * may not have executed the request yet.
+ * How often `repair` looks for a guessed change before it drops the guess. Once is not enough, because the server may
+ * not have executed the client's request yet.
  */
 const TRIES = 8;
 const MAX_GUESSES = 10_000;
 /**
- * Each guess is stored under the number of the client connection that caused it. Two kinds of guess have no connection:
+ * Each guess is stored under the number of the client connection that caused it. Guesses without a connection are
+ * stored under these numbers:
  * - NO_CONNECTION: a guess about the new key of a renamed or copied stream.
  * - MONITORED: a guess about a command that `MONITOR` has reported (command-monitor.ts).
  */
 const NO_CONNECTION = -1;
 const MONITORED = -2;
 /**
- * XREADGROUP with an id instead of `>` delivers up to COUNT of the consumer's pending entries again. Before the repair
- * runs, the consumer may claim entries with lower ids. These push the delivered entries further back in its list of
- * pending entries. So the repair examines COUNT + CLAIMED_MEANWHILE entries.
+ * XREADGROUP with an id instead of `>` delivers again the first COUNT of the consumer's pending entries after that id.
+ * Before the repair runs, the consumer may claim other entries that sort ahead of the delivered ones. To still find the
+ * delivered entries, the repair examines COUNT + CLAIMED_MEANWHILE pending entries.
  */
 const CLAIMED_MEANWHILE = 32;
 
 /**
  * The Lua script that repairs one guess on the leader's server. ARGV is the database, key, group and consumer.
- * - With only these four arguments, it replicates the consumer. If the consumer has no pending entries, the script
- *   deletes it without replicating that, and then creates it again with a command that is replicated.
- * - With two more arguments, it replicates the delivery counts of the consumer's pending entries, by XCLAIM. The two
- *   are the id after which the client's read began, and the number of entries to examine.
+ * - With only these four arguments, it replicates the consumer's creation. If the consumer has no pending entries, the
+ *   script deletes it with replication turned off, and creates it again with replication turned on.
+ * - With `from` and `count` as well, it examines up to `count` of the consumer's pending entries after the id `from`.
+ *   For each entry that was delivered more than once, it replicates the delivery count by XCLAIM.
  *
- * The guessed database may be wrong, so the script searches all databases. It returns 1 if it found the consumer, or a
- * repeated delivery, in the guessed database.
+ * The guessed database may be wrong, so the script searches all databases. It returns 1 if the guessed database has
+ * the consumer (first case), or an entry that was delivered more than once (second case).
  */
 const REPLICATE_CONSUMER = `#!lua flags=allow-oom
 local guessed, key, group, consumer, from, count = unpack(ARGV)
@@ -113,9 +115,9 @@ export class ConsumerWatch {
   /** The stream keys of the guesses in `#settled`. */
   readonly #keys = new Set<string>();
   /**
-   * The guesses of the last call of `repair`, including those that are no longer open. A client may have renamed or
-   * copied one of their streams just before the repair ran, and `see` learns of that only afterwards. `#follow` must
-   * then still find these guesses, to duplicate them for the new key.
+   * The guesses of the last call of `repair`, including those that are no longer open. If a client renames or copies
+   * a stream just before `repair` runs, `see` learns of it only after the repair. `#follow` then needs these guesses,
+   * to duplicate them for the stream's new key.
    */
   #asked: readonly Guess[] = [];
   #connections = 0;
@@ -150,9 +152,9 @@ export class ConsumerWatch {
       const seen = rest.length;
       rest = requests.length < OVERLAP && text.endsWith('\n') ? '' : text.slice(-OVERLAP);
       // Limit how many words are parsed per chunk. A value may contain many fake request headers, and each of them
-      // would make the scan parse the same words again. Real requests stay below the limit. Each word that has arrived
-      // takes more than 4 bytes of `text`. Only the last request can announce words that have not arrived, and REQUEST
-      // matches counts of at most 999, which is below OVERLAP.
+      // would make the scan parse the same words again. Real requests stay below the limit:
+      // - `text.length / 4` covers the words that have arrived, because each takes more than 4 bytes.
+      // - OVERLAP covers the words that the last request still lacks, because REQUEST matches counts only up to 999.
       let wordsLeft = OVERLAP + text.length / 4;
       let isHidden = false;
       for (let match = REQUEST.exec(text); match !== null; match = REQUEST.exec(text)) {
@@ -183,7 +185,8 @@ export class ConsumerWatch {
   }
 
   /**
-   * Duplicates the guesses about a renamed or copied stream for its new key, which now has the unreplicated consumers.
+   * Duplicates the guesses about a renamed or copied stream for the stream's new key. Any consumers that were not yet
+   * replicated are now under that key.
    */
   #follow({ words }: Effect): void {
     if (this.isEmpty && this.#asked.length === 0) return;
@@ -194,7 +197,8 @@ export class ConsumerWatch {
 
   /**
    * Reopens the settled guesses about a stream that was replaced or has lost a consumer. Just forgetting them is not
-   * enough: a request may already have created the consumer again, and was ignored because its guess was still settled.
+   * enough. A request may already have created the consumer again, and the scan has ignored that request because its
+   * guess was still settled.
    */
   #reopen({ name, words }: Effect): void {
     if (name === 'xgroup' && !['create', 'delconsumer'].includes(keyword(words[0]))) return;

@@ -1,6 +1,7 @@
 /**
- * Finds selected commands in a Redis server's replication stream. The commands in that stream are called effects. Every
- * byte of the stream is scanned, so the other commands are skipped by their declared lengths, without any allocation.
+ * Finds selected commands in a Redis server's replication stream. The commands in that stream are called effects. The
+ * whole stream passes through this scan, so it must be fast: it skips unwanted commands by their declared lengths, and
+ * allocates nothing for them.
  */
 
 const STAR = 0x2a;

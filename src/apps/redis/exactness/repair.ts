@@ -2,10 +2,12 @@
  * Makes the leader's Redis server replicate the changes that its replication stream leaves out.
  *
  * The log holds that stream, whose commands are called effects. For a few Redis commands, replaying the effects does
- * not reproduce the leader's data (table.ts lists them). This class finds what such commands have changed: keys
- * (suspect-keys.ts), and the consumers that XREADGROUP and similar commands create or update (consumer-watch.ts). It
- * then runs scripts that write these keys and consumers again, in a form that replicates exactly. Replies that could
- * show the changes are held back until the effects of these scripts are committed.
+ * not reproduce the leader's data (table.ts lists them). `Repair` finds what such commands have changed:
+ * - keys (suspect-keys.ts);
+ * - the consumers that XREADGROUP and similar commands create or update (consumer-watch.ts).
+ *
+ * It then runs repair scripts, which write these keys and consumers again in a form that replicates exactly. A client
+ * gets no reply that could reveal such a change until the effects of the repair are committed.
  *
  * The other files of this folder: policy.ts refuses the write commands that table.ts does not accept, rewriter.ts
  * corrects effects before a worker replays them, effect-scan.ts finds commands among effects, and command-monitor.ts
@@ -49,8 +51,8 @@ export class Repair {
   }
 
   /**
-   * Must resolve before the first request is served. Deals with the scripts and functions that were loaded before this
-   * term. They may need the monitor, but the method `watch`, which starts the monitor, sees only new requests.
+   * Must resolve before the first request is served. `watch` starts the monitor when it sees a script that needs it,
+   * but never sees the scripts and functions that were loaded before this term. This method covers those:
    * - Redis's script cache is emptied, so that clients must send their scripts again.
    * - The monitor is started if a stored function mentions a command that can create a consumer.
    */
@@ -103,7 +105,7 @@ export class Repair {
 
   /**
    * Waits until the monitor has reported all executed commands. Must be awaited before `see`. Returns null if no
-   * monitor runs. Rejects if commands may have been missed, so that exact replication is no longer certain.
+   * monitor runs. Rejects if the monitor may have missed a command, because replication may then not be exact.
    */
   catchUp(): Promise<void> | null {
     if (!this.#isMonitoring) return null;
@@ -111,8 +113,8 @@ export class Repair {
   }
 
   /**
-   * Scans effects for changes that need a repair. The caller must pass all effects, in order. The bytes of each call
-   * must end at the end of a command.
+   * Scans effects for changes that need a repair. The caller must pass all effects in order, and must not split an
+   * effect between two calls.
    */
   see(effects: readonly Buffer[]): void {
     if (effects.length === 0) return;
@@ -136,8 +138,8 @@ export class Repair {
   /** Runs the repair scripts for everything found so far. Resolves when the server has executed them. */
   async run(): Promise<void> {
     const call = (bytes: Buffer): Promise<unknown> => this.#control.retry(bytes);
-    // If Redis answers the script that repairs consumers with an error, ignore it. A rejection here makes the worker
-    // abandon its Redis server. Any client can trigger that script, and must not be able to cause this.
+    // Ignore an error reply to the script that repairs consumers. If `run` rejected, the worker would abandon its Redis
+    // server. Any client can trigger the script, and a client must not be able to bring the server down that way.
     const ask = (bytes: Buffer): Promise<unknown> =>
       call(bytes).catch((error: unknown) => (error instanceof Refusal ? null : Promise.reject(error)));
     await Promise.all([...this.#keys.take().map(call), this.#consumers?.repair(ask)]);

@@ -31,9 +31,9 @@ const ADD_IF_MISSING = `if #redis.call('XRANGE', KEYS[1], ARGV[1], ARGV[1]) == 0
 end`;
 
 /**
- * Rewrites an idempotent `XADD` (option `IDMP` or `IDMPAUTO`) so that ADD_IF_MISSING runs after it. This server decides
- * by its own clock what is a duplicate, so the `XADD` alone could drop an entry that the leader has added. The original
- * `XADD` is still fed, so that the server remembers the producer's id.
+ * Rewrites an idempotent `XADD` (option `IDMP` or `IDMPAUTO`) so that ADD_IF_MISSING runs after it. The `XADD` alone
+ * could drop an entry that the leader has added, because each server decides by its own clock what is a duplicate. The
+ * `XADD` is still fed, so that this server remembers the producer's id.
  */
 const addOnce: Rewrite = ({ words }, fed) => {
   const { given, end } = streamOptions(words);

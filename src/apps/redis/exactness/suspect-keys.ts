@@ -2,8 +2,8 @@
  * Tracks "suspect" keys on the leader. A key is suspect if it may get a different value on other servers when they
  * replay the leader's replication stream. An example is the result of `SORT … BY … STORE`.
  *
- * repair.ts passes the relevant commands of that stream (its "effects") to `see`. It then calls `take`, and runs the
- * commands that it gets. These commands repair the suspects: they make Redis replicate the whole value of each.
+ * The commands in that stream are called "effects". repair.ts passes the relevant effects to `see`. Later it calls
+ * `take` to get the repair commands, and runs them. A repair makes Redis replicate the whole value of a suspect key.
  */
 import { command } from '../../resp/encode.ts';
 import { type Effect, keyword } from './effect-scan.ts';
@@ -33,8 +33,10 @@ interface Suspect {
   /** The key's name, as a Latin-1 string. */
   readonly key: string;
   /**
-   * False if the key's contents are the same on all servers. The key is then suspect for another reason: it has Redis's
-   * data type "stream", and a trim may have left one of its internal nodes empty. `dropEmptyNode` repairs that.
+   * Why the key is suspect:
+   * - True: its contents may differ between servers.
+   * - False: its contents are the same everywhere, but it is a Redis stream (the data type), and a trim may have left
+   *   one of its internal nodes empty. `dropEmptyNode` repairs that.
    */
   readonly mayDiffer: boolean;
 }

@@ -16,7 +16,7 @@ import { Target } from './target.ts';
 
 /** An RDB file ends with this byte and an 8-byte checksum. */
 const END_OF_FILE = 0xff;
-/** The length of that ending, and also of the file's header, such as `REDIS0011`. */
+/** Both the file's ending (see END_OF_FILE) and its header, such as `REDIS0011`, have this many bytes. */
 const EDGE_BYTES = 9;
 const OUTPUT_BYTES = 64 * 1024;
 

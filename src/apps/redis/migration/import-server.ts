@@ -81,7 +81,7 @@ class Migration {
   readonly #link: ReplicaLink;
   #isFencing = false;
   /**
-   * The source's count of calls of `VADD`, which writes to a vector set, as of the start of the previous round. It is
+   * How often the source had run `VADD` (a write to a vector set) when the previous round began. The count is kept as
    * the raw text from `INFO commandstats`, such as `calls=17`.
    */
   #vectorWrites: string | undefined;
@@ -281,7 +281,7 @@ class ReplicaLink {
     if (this.#failure !== null) throw this.#failure;
   }
 
-  /** Closes the link. Returns the error with which it failed, which is made from the `reason` of the first call. */
+  /** Closes the link, and returns the link's failure as an error. Only the `reason` of the first call counts. */
   close(reason: Error = new Error('the replication link was closed')): Error {
     this.#failure ??= isScriptoriumError(reason) ? reason : unreachable(this.#endpoint.name, reason.message);
     this.#socket.destroy();

@@ -84,7 +84,7 @@ export class Control {
     const take = (reply: Reply): void => {
       if (!(reply instanceof Error)) {
         if (isLoggedIn) this.#calls.shift()?.resolve(reply);
-        // After a refused login the socket is destroyed, and replies that are still being parsed must not count.
+        // A refused login destroys the socket, but the parser may still deliver replies. None may count as a login.
         isLoggedIn = !socket.destroyed;
       } else if (isLoggedIn) this.#calls.shift()?.reject(new Refusal(reply.message));
       else socket.destroy(new Refusal(reply.message));

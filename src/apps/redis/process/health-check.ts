@@ -104,8 +104,8 @@ class AdmissionCheck {
   }
 
   /**
-   * Tries a new connection, and rejects if the server must be replaced. A server that has reached `maxclients` because
-   * of real clients is not replaced, since those clients would fill the new server too.
+   * Tries a new connection, and rejects if the server must be replaced. A server that has reached `maxclients` is not
+   * replaced while it serves clients of this worker, because those clients would fill the new server too.
    */
   async check(): Promise<void> {
     const { control, log, isUnused } = this.#options;
@@ -137,7 +137,7 @@ class AdmissionCheck {
         // A server at `maxclients` closes the connection immediately, so sending the login can fail before the server's
         // error reply is read.
         if (code === 'EPIPE' || code === 'ECONNRESET') resolve(FULL);
-        // EAGAIN means that the queue of waiting connections is full. A slow command can cause that, so it is no proof.
+        // Ignore EAGAIN, which means that the listen backlog is full: a slow command can cause that in any server.
         else if (code !== 'EAGAIN') resolve(message);
       });
     });

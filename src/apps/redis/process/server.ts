@@ -30,10 +30,12 @@ const POLL_MILLIS = 2;
 const OUTPUT_TAIL = 400;
 
 /**
- * A watchdog shell script that cleans up even if the worker is killed. The worker writes two lines to the script's
- * standard input: the server's process group id when the server starts, and an empty line when the server has exited.
- * If the input ends before the second line, the worker has died, and the script kills the process group. In either
- * case, the script then removes the server's directory.
+ * A watchdog shell script that cleans up even if the worker is killed. The worker writes two lines to its input:
+ * 1. the server's process group id, when the server starts;
+ * 2. an empty line, when the server has exited.
+ *
+ * If the input ends before the second line, the worker has died, and the script kills the process group. Whether the
+ * worker has died or not, the script finally removes the server's directory (`$0`).
  */
 const KEEPER = 'trap "" TERM INT HUP; read group; read ended || kill -KILL "-$group"; rm -rf "$0"';
 

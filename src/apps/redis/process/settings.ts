@@ -12,8 +12,8 @@ const SETTINGS: Readonly<Record<string, string>> = {
   'repl-diskless-sync-delay': '0',
   'repl-diskless-load': 'on-empty-db',
   // The leading worker connects to its Redis server as a replica to read the changes. Redis disconnects a replica whose
-  // output buffer exceeds this limit. 2 GiB is more than the worker's own limit, MAX_UNCOMMITTED_BYTES in
-  // ../commit-barrier.ts.
+  // output buffer exceeds this limit. So the limit is set above the backlog that the worker itself tolerates
+  // (MAX_UNCOMMITTED_BYTES in ../commit-barrier.ts).
   'client-output-buffer-limit': 'replica 2gb 0 0',
   // While the log is replayed into a server, the server must neither accept other writes nor evict keys.
   'replica-read-only': 'yes',

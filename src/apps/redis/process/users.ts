@@ -1,7 +1,7 @@
 /**
  * Sets up the ACL users of a worker's Redis servers. The users come from a file in the format of Redis' `aclfile`.
- * Without such a file, a server keeps its own users. In both cases, all users are denied the commands that would break
- * replication. The only exception is the user as which the worker itself logs in.
+ * Without such a file, a server keeps its own users. In both cases, the commands that would break replication are
+ * denied to every user except the worker's own (`WORKER_USER`).
  */
 import { readFile } from 'node:fs/promises';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -9,11 +9,13 @@ import { type Control, Refusal } from './control.ts';
 import { WORKER_USER } from './login.ts';
 
 /**
- * The commands that no user may run. They would take the server out of the worker's control, or undo these denials.
+ * The commands that no user may run. They would take the server out of the worker's control, or give a user the denied
+ * commands back.
  *
- * `MONITOR` is listed because it would cause an endless loop. Before the worker passes a reply on to a client, it asks
- * the server for its replication offset. `MONITOR` would report that query to its client. That report is a reply too,
- * so the worker would ask for the offset again.
+ * `MONITOR` is listed because it would cause an endless loop:
+ * 1. Before the worker passes any reply on to a client, it asks the server for the replication offset.
+ * 2. The server reports this query to the client that runs `MONITOR`.
+ * 3. The report is a reply too, which leads back to step 1.
  */
 const FORBIDDEN = ['replicaof', 'slaveof', 'failover', 'shutdown', 'monitor', 'acl|setuser', 'acl|deluser', 'acl|load'];
 /**
@@ -28,8 +30,8 @@ type Rules = ReadonlyMap<string, readonly string[]>;
 export class Users {
   readonly #file: string | undefined;
   /**
-   * The rules from the last version of the file that a server accepted. A new server gets these rules, and the file is
-   * not read again. So a mistake that has since been made in the file cannot keep the server from starting.
+   * The rules from the last version of the file that a server accepted. A new server gets these rules without the file
+   * being read again, so that a faulty edit of the file cannot keep that server from starting.
    */
   #accepted: Rules | null = null;
   #inexact: readonly string[] = [];

@@ -11,7 +11,7 @@ import { expectLine, openSyncLink } from './sync-link.ts';
 
 /**
  * How long to wait for the server to announce that it has begun the copy. A server that takes longer is still writing
- * an earlier copy. The limit is short, because the leader holds back its clients' replies during this wait.
+ * an earlier copy. The limit is short, because a worker that leads holds back all replies to clients during this wait.
  */
 const BEGIN_MILLIS = 100;
 

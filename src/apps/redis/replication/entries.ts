@@ -2,8 +2,8 @@
  * The log entries of the Redis engine. An entry is one byte from KIND, followed by a payload. Most payloads are
  * effects, that is, commands from the replication stream of the leader's Redis server.
  *
- * Effects that must be applied together may be too long for one entry, and are then split over several entries. They
- * are applied only once the last of those entries is committed. If the term changes first, they are dropped.
+ * Effects that must be applied together may be too long for one entry, and are then split over several entries. Such
+ * effects are applied only once their last entry is committed. They are dropped if the term changes before that entry.
  */
 import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
 
@@ -14,7 +14,7 @@ export const KIND = {
   unfinished: 2,
   /** Effects that can be applied now: the entry ends neither inside a command nor inside a transaction. */
   effects: 3,
-  /** A state hash as earlier versions of scriptorium logged it. Such a hash expired in seconds, so workers skip it. */
+  /** A state hash. Only earlier versions of scriptorium logged this kind of entry, and workers skip it. */
   oldStateHash: 4,
 } as const;
 

@@ -64,8 +64,8 @@ export class Feed {
         );
       }
       socket.write(end);
-      // Redis looks for the end marker only in the last bytes that it has received. So send nothing more until Redis
-      // confirms that it has loaded the state.
+      // `end` is the marker that tells Redis where the state ends. Redis looks for it only in the last bytes that it
+      // has received. So send nothing more until Redis confirms that it has loaded the state.
       await feed.#executed();
       return feed;
     } catch (error) {
@@ -122,8 +122,8 @@ export class Feed {
 }
 
 /**
- * The maximum number of connections to the temporary port that `connectReplica` opens for the Redis server. Any local
- * process could connect there too. When a new connection exceeds the limit, the oldest one is closed.
+ * `connectReplica` listens on a temporary port for the Redis server, but any local process could connect there too. So
+ * the port allows only this many connections. When a new connection exceeds the limit, the oldest one is closed.
  */
 const MAX_CALLERS = 16;
 const TIMEOUT_MILLIS = 10_000;

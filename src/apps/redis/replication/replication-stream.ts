@@ -106,8 +106,8 @@ export class ReplicationStream {
       if (bytes.includes(ACK_REQUEST)) this.#asked = this.#received;
       this.#handlers.received(bytes);
     });
-    // A client can close this connection with `CLIENT KILL`. The server's replication backlog lets the stream resume
-    // without a gap.
+    // The connection can close while the server is healthy, for example if a Redis client runs `CLIENT KILL`. After a
+    // reconnect, the server sends the missed effects from its replication backlog.
     socket.once('close', () => {
       this.#socket = null;
       void this.#reconnect();

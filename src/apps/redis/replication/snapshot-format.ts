@@ -39,7 +39,7 @@ export async function* stateIn(
 
 /**
  * Yields a snapshot's first line, and then the remaining bytes in blocks. The line always lies within the first block,
- * because that block has the full size of 256 KiB unless it is the only one.
+ * because every block except the last has 256 KiB.
  */
 async function* partsOf(snapshot: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void> {
   let isFirst = true;
@@ -87,8 +87,8 @@ export async function* checkedRdb(
  * Returns the path in /proc of the server's running executable. The configured path is not used, because it may name a
  * wrapper script, or a program that has been upgraded since the server started.
  *
- * If the server runs in another PID namespace, the process id that it reports means another process here. So the
- * process is accepted only if its working directory is `directory`, which is the server's.
+ * The path is made from the process id that the server reports. If the server runs in another PID namespace, that id
+ * may belong to an unrelated process here. To rule this out, the process must have the server's working `directory`.
  */
 async function programOf(control: Control, directory: string): Promise<string> {
   const entry = `/proc/${Number(new Map(await control.info('server')).get('process_id'))}`;

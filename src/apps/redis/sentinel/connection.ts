@@ -1,7 +1,7 @@
 /**
  * Serves one client of the Sentinel port. It implements the part of the Redis Sentinel protocol that clients use to
- * find the master: the `SENTINEL` queries, and subscriptions to events such as `+switch-master`. The answers come from
- * sentinel.ts.
+ * find the master: the `SENTINEL` queries, and subscriptions to events such as `+switch-master`. The cluster's leader
+ * is reported as the master. The answers come from sentinel.ts.
  */
 
 import { createHash } from 'node:crypto';
@@ -28,9 +28,9 @@ export class SentinelConnection {
   #version: Version = 2;
   #clientName: string | undefined;
   /**
-   * The leader's address, as far as this client knows from this connection. A query sets it while the client has no
-   * subscription, and `#announceLeader` sets it while the client has one. Null if the client was last told that there
-   * is no leader. Undefined if it has learned nothing yet.
+   * The leader's address that this client last learned on this connection. Null if the client was told that there is
+   * no leader, and undefined if it has learned nothing yet. While the client has a subscription, only `#announceLeader`
+   * updates this field. Without a subscription, the client's queries update it.
    */
   #believed: string | null | undefined;
 

@@ -12,8 +12,8 @@ import { redisIn } from '../status.ts';
 import { type AskWorker, isAddress, OtherSentinels } from './other-sentinels.ts';
 
 /**
- * How long a client's query for the leader waits for an election to end. The answer must arrive before the client times
- * out, which usually happens after 500 ms or more.
+ * How long a Sentinel waits for an election to end, when a client asks who leads. The wait must be shorter than the
+ * client's timeout, which is usually 500 ms or more.
  */
 const WAIT_MILLIS = 250;
 const RETRY_MILLIS = 100;
@@ -45,7 +45,7 @@ export class Sentinel extends EventEmitter<{ leader: [Leader]; sentinel: [addres
   readonly others: OtherSentinels;
   readonly #options: SentinelOptions;
   #last: Leader | null = null;
-  /** The term whose leader is being queried for its Redis port, or null if no query is running. */
+  /** While this Sentinel is asking a leader for its Redis port, the term of that leader; otherwise null. */
   #asking: number | null = null;
   #isClosed = false;
 

@@ -1,7 +1,9 @@
 /**
  * Admission control for the HTTP port. It checks the request line and headers (the "head") before any of the body is
- * buffered: first their form and size, and then the bearer token. A port that has no tokens configured checks instead
- * that the request does not come from a web page of another site.
+ * buffered:
+ * 1. The head must have a valid form and size.
+ * 2. If the port has tokens configured, the request must carry one of them. If the port has none, the request must not
+ *    come from a web page of another site.
  */
 import { isIP } from 'node:net';
 import { isLoopback } from '../../../net/address.ts';
@@ -100,9 +102,9 @@ export function checkForm({ path, query, headers }: RequestHead, limits: HttpLim
 const nameIn = (authority: string): string => authority.replace(/:\d+$|^\[|\](?::\d+)?$/g, '').toLowerCase();
 
 /**
- * Protects a port without tokens from web pages that the user opens. Such a page could send requests from its own
- * origin, which the `Origin` check stops. It could also point its own domain name at this machine (DNS rebinding),
- * which the `Host` check stops.
+ * Protects a port without tokens from foreign web pages that the user opens in a browser. There are two attacks:
+ * - The page sends a cross-origin request to this port. The `Origin` check stops that.
+ * - The page's domain name is made to point at this machine (DNS rebinding). The `Host` check stops that.
  */
 function checkBrowser(head: RequestHead, rules: Rules): Refusal | null {
   const host = nameIn(head.headers.get('host') ?? '');
@@ -117,7 +119,8 @@ function checkBrowser(head: RequestHead, rules: Rules): Refusal | null {
  *
  * Only requests that a web page cannot send count as proxied. There are two kinds:
  * - The request uses HTTP/1.0. Browsers use HTTP/1.1.
- * - `Host` has no dot, and the request does not ask for keep-alive. Internet names have a dot, and browsers do ask.
+ * - `Host` has no dot, and the request does not ask for keep-alive. Domain names on the internet have a dot, and
+ *   browsers ask for keep-alive.
  */
 const isFromProxy = ({ isHttp10, headers }: RequestHead, host: string): boolean =>
   isHttp10 || (/^[\w-]+$/.test(host) && !/keep-alive/i.test(headers.get('connection') ?? ''));

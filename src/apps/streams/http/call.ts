@@ -139,9 +139,9 @@ export class Call implements Exchange, RequestEvents {
   /**
    * Refuses the request. The refusal is normally sent immediately, and the HTTP library discards the rest of the body.
    *
-   * But the client may have asked to close the connection after this request. Closing while the client is still sending
-   * would reset the connection and lose the response. So in that case, `receivedAll` sends the refusal once the whole
-   * body has arrived. A fatal refusal never waits, because the end of its request cannot be found.
+   * The exception is a client that has asked to close the connection after this request. Closing while the client is
+   * still sending would reset the connection and lose the response, so `receivedAll` sends the refusal after the body.
+   * A refusal with `isFatal` is always sent immediately, because the end of the body cannot be found.
    */
   #refuse(refusal: Refusal): void {
     this.#refusal = refusal;

@@ -67,7 +67,7 @@ export interface Handler {
   handle(exchange: Exchange): void | Promise<void>;
   /**
    * Called when the port stops. The handler must then answer the reads that are waiting for new data, and end all
-   * responses of server-sent events. Appends in flight still get their answers when they finish.
+   * server-sent event streams. An append that is in progress is still answered when it finishes.
    */
   close(): void;
 }

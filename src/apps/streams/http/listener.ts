@@ -19,7 +19,7 @@ export interface RequestHead {
  * after the response is complete or the connection is lost.
  */
 export interface Responder {
-  /** Whether `begin` must be given the body's length. See `Exchange.needsLength` in exchange.ts. */
+  /** Whether `begin` must be given the body's length, for example because the client speaks HTTP/1.0. */
   readonly needsLength: boolean;
   /**
    * Sends a whole response. `body` is null for a status that never has a body, such as 204. If `isLast` is true, the

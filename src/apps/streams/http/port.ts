@@ -2,9 +2,12 @@
  * A worker's HTTP port. It does everything that is independent of the protocol on top: TLS, tokens, resource limits and
  * graceful shutdown. A `Handler` (exchange.ts) answers the requests.
  *
- * A request passes through this folder as follows. An HTTP library (node-http.ts or uws-http.ts, behind listener.ts)
- * parses it. admission.ts checks its headers and its token (token-file.ts). A `Call` (call.ts) buffers its body and
- * passes it to the handler. calls.ts enforces the limits (limits.ts) across all open requests.
+ * A request passes through this folder in these steps:
+ * 1. An HTTP library parses it (node-http.ts or uws-http.ts, behind listener.ts).
+ * 2. admission.ts checks its headers and its token (token-file.ts).
+ * 3. A `Call` (call.ts) buffers its body and passes it to the handler.
+ *
+ * calls.ts enforces the limits (limits.ts) across all open requests.
  */
 
 import { createPrivateKey, X509Certificate } from 'node:crypto';

@@ -29,11 +29,10 @@ const STATUS_LINES = new Map(Object.entries(STATUS_CODES).map(([code, text]) => 
 
 class UwsResponder implements Responder {
   /**
-   * Whether `begin` must be given the body's length. Server-sent events never need one, whatever this flag says.
+   * `begin` must be given the body's length, unless the body consists of server-sent events.
    *
-   * Always true for this library. For a body of unknown length, the only way to find out whether the library has sent
-   * all queued data is to write an extra empty line into the body (see `begin`). Server-sent events tolerate such a
-   * line, but any other body would be corrupted.
+   * Without a length, this class has to write extra empty lines into the body, to find out whether the library has sent
+   * all queued data (see `begin`). Server-sent events tolerate such lines, but any other body would be corrupted.
    */
   readonly needsLength = true;
   events!: RequestEvents;

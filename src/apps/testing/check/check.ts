@@ -4,8 +4,9 @@
  * The check looks for a sequence of steps, such as commands and restarts, after which two workers would differ.
  * sequence.ts draws random steps, with inputs from the user or from the machine's schemas (from-schema.ts). A separate
  * thread (checker-thread.ts, thread.ts) runs each sequence on several instances of the machine (instance.ts), and
- * compares the instances (compare.ts). A failing sequence is shortened as far as possible before it is reported. The
- * check also fails if the inputs never reached the machine's handlers, because passing would then mean nothing.
+ * compares the instances (compare.ts). A failing sequence is shortened as far as possible before it is reported.
+ *
+ * The check also fails if the inputs never reached the machine's handlers, because it has then tested nothing.
  */
 
 import { ANYTHING, integer, optionsCheck } from '../../../base/options.ts';
@@ -172,8 +173,8 @@ async function shortest(
     return counterexample === last;
   };
   const steps = await shrink(all.slice(0, first.position + 1), fails);
-  // The earlier runs loaded the machine's module in a faster way than a worker does. Run the shortest sequence once
-  // more with the worker's way of loading, so that errors point to the user's code.
+  // For speed, the runs so far have loaded the machine's module with a shortcut (`quickLoader` in instance.ts). Run the
+  // shortest sequence once more, and load the module as a worker does, so that errors point to the user's code.
   await fails(steps, true);
   const texts = steps.slice(0, last.position + 1).map(({ text }) => text);
   return new MachineCheckError(last.kind, last.detail, texts, seed);

@@ -1,8 +1,9 @@
 /**
  * The core of `checkMachine`: runs the same steps on a reference instance of a state machine and on a second instance,
- * and compares their answers and the digests of their states. The second instance gets "treatments", each of which
- * imitates one way in which real workers differ, such as another clock, or restarts. It first gets all of them at once.
- * If the instances diverge, each treatment is tried alone to find the cause.
+ * and compares their answers and the digests of their states.
+ *
+ * A "treatment" imitates one way in which real workers differ, such as a different clock or a restart. The second
+ * instance gets all treatments at once. If the instances then diverge, each treatment is tried alone to find the cause.
  */
 import { becomeHost } from './host.ts';
 import { Instance, type Loader, Misuse, type Observation } from './instance.ts';
@@ -12,9 +13,10 @@ interface Treatment {
   /** The instance sees the clock and the randomness of another host. */
   readonly isElsewhere?: boolean;
   /**
-   * Makes the instance skip queries, because in a real cluster each query reaches only one worker. With `for-all`, the
-   * instance gets only the queries marked `isForAll`. With `last`, it gets a query only if that is the last step.
-   * Without this field, it gets every query.
+   * Which queries the instance gets. Skipping some imitates a real cluster, where each query reaches only one worker.
+   * - `for-all`: only the queries marked `isForAll`.
+   * - `last`: only a query that is the last step.
+   * - absent: every query.
    */
   readonly queries?: 'for-all' | 'last';
   /** The instance is restored from a snapshot after every step, without reloading its module. */
@@ -49,7 +51,7 @@ const SUSPECTS: readonly Suspect[] = [
 interface Trace {
   /** The observation of the initial state, and then of each step. Null for a query that the instance did not get. */
   readonly seen: readonly (Observation | null)[];
-  /** A fault that showed without any comparison, such as a read of the host's clock, and ended the run. Else null. */
+  /** The fault that ended the run, or null. Such a fault needs no comparison: for example, reading the host's clock. */
   readonly misuse: Counterexample | null;
 }
 

@@ -35,7 +35,7 @@ export interface JsonSchema {
 }
 
 const POOL_SIZE = 3;
-/** From this depth on, optional properties and optional array items are omitted, so that recursive values end. */
+/** From this depth on, values omit all optional parts, so that a recursive schema gives finite values. */
 const SHALLOW_DEPTH = 4;
 const MAX_DEPTH = 32;
 
@@ -152,8 +152,8 @@ function numbersFor(schema: JsonSchema): number[] {
   const { minimum = exclusiveMinimum, maximum = exclusiveMaximum } = schema;
   const step = multipleOf ?? 1;
   const lowest = Math.ceil(minimum / step) * step;
-  // Also try values near the bounds, unless they are huge. Schema libraries give any integer the range of safe integers
-  // as its bounds, so a huge bound says nothing about the application.
+  // Also try values near the bounds, but skip huge values. Schema libraries bound every integer by the range of safe
+  // integers, so a huge bound says nothing about the application.
   const nearBounds = [lowest, lowest + step, maximum, (minimum + maximum) / 2].filter(
     (value) => Math.abs(value) < 2 ** 51,
   );

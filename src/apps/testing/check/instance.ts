@@ -68,8 +68,8 @@ export class Instance {
 
   /** Runs one step. Throws a `Misuse` if the state machine breaks a rule of determinism, or if a timer fails. */
   run(step: Step): Omit<Observation, 'digest'> {
-    // Counters show what went wrong during the step, even if the machine's code caught the error. `refusalCount` counts
-    // calls that are forbidden as nondeterministic, such as reading the host's clock.
+    // Read counters before and after the step. They reveal a misuse even if the machine's code caught the error.
+    // `refusalCount` counts calls that are forbidden as nondeterministic, such as reading the host's clock.
     const refusals = refusalCount();
     const unstorable = UnstorableValue.count;
     const failedTimers = this.#timers?.failed;
@@ -133,10 +133,10 @@ export const exactLoader =
     moduleOf(await loadProgram(bundle, home), bundle.settings);
 
 /**
- * Returns a loader that compiles the module only once, as a function, and calls that function for each load. This is
- * faster than `exactLoader`, which compiles an ECMAScript module each time, and Node.js never frees such modules.
+ * Returns a loader that compiles the module only once, as a function, and calls that function for each load. By
+ * contrast, `exactLoader` compiles an ECMAScript module for each load. That is slower, and Node.js never frees modules.
  *
- * Load the module with `exactLoader` once before using this loader. That load sets up globals that the module needs.
+ * Before using this loader, load the module once with `exactLoader`, which sets up globals that the module needs.
  */
 export function quickLoader(setup: Setup): Loader {
   if (setup.commonJs === null) return exactLoader(setup);

@@ -1,6 +1,9 @@
 /**
- * Draws random sequences of steps for `checkMachine`, and shrinks a failing sequence. This file is imported on demand,
- * because it needs fast-check, an optional peer dependency. An "arbitrary" is fast-check's generator of random values.
+ * Draws random sequences of steps for `checkMachine`, and shrinks a failing sequence. A step is a command, a query, an
+ * advance of the clock, or a restart.
+ *
+ * This file is imported on demand, because it needs fast-check, an optional peer dependency. An "arbitrary" is
+ * fast-check's generator of random values.
  */
 import { types } from 'node:util';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -31,8 +34,8 @@ interface Drawn {
 }
 
 /**
- * Drawn steps with log indexes. A step keeps its index when shrinking removes other steps, because the results of
- * `context.random()` depend on the index.
+ * Drawn steps with log indexes. A step keeps its index when shrinking removes other steps, because the numbers that a
+ * handler gets from `context.random()` depend on the index.
  */
 export type Sequence = readonly (Drawn & { readonly index: number })[];
 
@@ -61,11 +64,11 @@ export function sourcesOf({ typed, canSnapshot }: Description, given: Partial<Re
  * Returns an endless supply of inputs for each command, for load generators. A caller gets an input with
  * `inputOf(round)`, where `round` is a counter. Throws BAD_OPTION.
  *
- * @param given The user's inputs, like the option `commands` of `checkMachine`, with two additions. A command's inputs
- *   may be a function that returns the input for a round. And the inputs of a byte-level state machine may be grouped
- *   under names, as if it had several commands.
+ * @param given The user's inputs, like the option `commands` of `checkMachine`. Two more forms are allowed:
+ *   - In place of a command's inputs, a function that returns the input for a round.
+ *   - For a byte-level state machine, inputs that are grouped under names, as if it had several commands.
  * @param count How many inputs are drawn for each command. They are then used in a cycle.
- * @returns One item for each command. The commands that `given` names come last, in the order of `given`.
+ * @returns One item for each command. The commands that are listed in `given` come last, in the order of `given`.
  */
 export function commandInputs(typed: Description['typed'], given: object | undefined, count: number, seed: number) {
   const hasNames =

@@ -2,9 +2,10 @@
 import { Worker } from 'node:worker_threads';
 
 /**
- * Starts a thread without the process's Node.js flags, because modules preloaded by flags would only slow it down. Also
- * removes the environment variable that `node --watch` sets. With that variable, Node.js 24 posts a message for each
- * import, and those messages would be mixed with the thread's own.
+ * Starts a thread that inherits neither of these:
+ * - The process's Node.js flags. They may preload modules, which would only slow the thread down.
+ * - The environment variable that `node --watch` sets. With it, Node.js 24 posts a message for each import, and those
+ *   messages would be mixed with the thread's own.
  */
 export function startThread(file: URL, workerData: unknown): Worker {
   const { WATCH_REPORT_DEPENDENCIES: _, ...env } = process.env;

@@ -9,8 +9,8 @@ import type { JsonSchema } from './from-schema.ts';
 export type Step = { readonly text: string } & (
   | { readonly kind: 'command'; readonly name: string; readonly bytes: Uint8Array; readonly index: number }
   /**
-   * In a real cluster, only one worker gets a query. To imitate that, some instances skip queries. An instance with the
-   * setting `queries: 'for-all'` (compare.ts) skips only the queries whose `isForAll` is false.
+   * In a real cluster, only one worker gets a query. To imitate that, some instances skip the queries whose `isForAll`
+   * is false (see `Treatment.queries` in compare.ts).
    */
   | { readonly kind: 'query'; readonly name: string; readonly bytes: Uint8Array; readonly isForAll: boolean }
   | { readonly kind: 'advance'; readonly millis: number; readonly index: number }

@@ -118,8 +118,8 @@ export interface MachineClient<Of extends MachineType> {
 const SERVICE = withMethods('a Client or a WorkerNode', 'propose', 'read');
 const NAME = matching('1 to 200 characters of ASCII without spaces', CALL_NAME);
 /**
- * Limits how many methods `byName` caches. An application may pass on names that its users supply, and the cache would
- * then grow without bound.
+ * Limits how many methods `byName` caches. Without a limit, the cache could grow forever in an application that takes
+ * the names of commands or queries from its users.
  */
 const MAX_KEPT_METHODS = 256;
 const NO_OPTIONS = {};
@@ -136,9 +136,9 @@ const checkCommandOptions = optionsCheck<CommandOptions>({
 });
 
 /**
- * Makes the client of a state machine from its type alone. `service` is a `Client` or a `WorkerNode`. Calls that wait
- * at the same time are batched, so use one client for the whole process. The client needs no closing, and making it
- * sends nothing to the cluster.
+ * Makes the client of a state machine from its type alone. `service` is a `Client` or a `WorkerNode`. A client batches
+ * its concurrent calls, so use one client for the whole process. The client needs no closing, and making it sends
+ * nothing to the cluster.
  * @example
  * const seats = machineClient<typeof machine>(await Client.connect({ workers: ['127.0.0.1:7120'] }));
  * await seats.commands.hold({ seat: 'A1', user: 'ann' }, { idempotencyKey: 'order-7' });
@@ -200,7 +200,7 @@ function byName<Options>(call: (name: string, input: unknown, options?: Options)
   const get = (_: object, name: string | symbol) => {
     if (typeof name === 'symbol' || name === 'then' || name === 'toJSON') return undefined;
     const value = (input: unknown, options?: Options) => call(name, input, options);
-    // Cache the method as an own property of `methods`. Later calls then bypass the proxy, which is only its prototype.
+    // Cache the method as an own property of `methods`. Later calls then skip the prototype, which is the proxy.
     if (kept++ < MAX_KEPT_METHODS) Reflect.defineProperty(methods, name, { value });
     return value;
   };
@@ -209,9 +209,8 @@ function byName<Options>(call: (name: string, input: unknown, options?: Options)
 }
 
 /**
- * Wraps `items` in a generator that ends when `signal` is aborted, the service stops, or `return` is called. An
- * ordinary generator would not do: its `return` waits for a pending `next`, and that `next` never settles if the
- * watched answer stays the same.
+ * Wraps `items` in a generator that ends when `signal` is aborted, the service stops, or `return` is called. In an
+ * ordinary generator, `return` waits for a pending `next`. A watch would then not end until its answer changed.
  */
 function interruptible<Item>(
   service: LogService,

@@ -113,9 +113,9 @@ export class Watches {
 }
 
 /**
- * Once `MAX_WAITING_READS` long polls are open, all further watchers share one long poll, which this function makes.
- * The worker cannot know which queries a change affects. So the shared poll returns after any change of the state, and
- * all those watchers then repeat their queries.
+ * Creates the long poll that all further watchers share once `MAX_WAITING_READS` long polls are open. The worker cannot
+ * know which queries a change of the state affects. So this poll returns after any change, and each watcher that shares
+ * it then repeats its own query.
  */
 function anyChange(): ChangeRequest {
   let knownHash = NO_HASH;

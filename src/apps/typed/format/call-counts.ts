@@ -5,8 +5,8 @@
 import { type Call, type CallOutcome, OUTCOME } from './calls.ts';
 
 /**
- * The counts in the form in which the state machine's thread sends them to the worker's main thread. It sends them
- * whenever it has applied entries, so copying must be cheap: one string and one flat array, not an object per command.
+ * The counts as the state machine's thread sends them to the worker's main thread. A report is sent whenever entries
+ * were applied, so it must be cheap to copy: it has one string and one flat array, not an object per command.
  */
 export interface CallsReport {
   readonly name: string;

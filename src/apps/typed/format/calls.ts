@@ -68,13 +68,13 @@ export const OUTCOME = {
   keyReused: 5,
   /** A limit was reached. The same call may succeed later. */
   overloaded: 6,
-  /** The call did not run, because earlier calls of its log entry used up the space for results. The client retries. */
+  /** The call did not run, because the results of earlier calls in its log entry were too large. The client retries. */
   deferred: 7,
 } as const;
 
 /**
- * Returns true if an outcome with this status holds an error message that may differ between workers, because it may
- * quote an error of Node.js or a source line. For `invalid`, these are the messages in the list of `InputIssue`.
+ * Returns true if an outcome with this status holds error messages that may differ between workers. Such a message may
+ * quote an error of Node.js or a source line. An `invalid` outcome holds its messages in its list of `InputIssue`.
  */
 export const hasErrorMessage = (status: number): boolean => status === OUTCOME.failed || status === OUTCOME.invalid;
 

@@ -159,8 +159,8 @@ export interface IdempotencyOptions {
    */
   readonly keepMillis?: number;
   /**
-   * The most keys that are remembered, at most 8,000,000. At this limit, calls with new keys fail with OVERLOADED. They
-   * also fail when the remembered outcomes reach `max(256 * maxKeys, 16 MiB)` bytes.
+   * The most keys that are remembered, up to 8,000,000. The outcomes that are stored with the keys are limited too, to
+   * `max(256 * maxKeys, 16 MiB)` bytes. When either limit is reached, calls with new keys fail with OVERLOADED.
    * @defaultValue 1,000,000
    */
   readonly maxKeys?: number;
@@ -246,8 +246,8 @@ export interface MachineDefinition<
   /**
    * The named logs to which commands emit events. The logs exist as soon as the code is deployed. Clients cannot append
    * to them, delete them, or become their only writer with `acquire`.
-   * @defaultValue none: commands may emit any event to any log, unchecked. The limits on clients then apply to each log
-   * whose first record is an event of the machine.
+   * @defaultValue none: commands may emit any event to any log, unchecked. A log is then protected from clients in the
+   * same way if its first record is an event of the machine.
    */
   readonly events?: Events;
   /** Commands that only timers run. No client can call them. */
@@ -283,8 +283,8 @@ export interface CheckedDefinition<
   /** The declared event logs, in an object without a prototype; null if the machine declares none. */
   readonly events: Events | null;
   /**
-   * The handlers that only timers run, by name. This object, `commands` and `queries` have no prototype, so looking up
-   * a name like "constructor" is safe.
+   * The handlers that only timers run, by name. Like `commands` and `queries`, this object has no prototype, so looking
+   * up a name like "constructor" is safe.
    */
   readonly timers: Handlers;
   /** The handlers that change the state, by name. */

@@ -2,8 +2,8 @@
  * Chooses the probes for the dry run of a deploy. This code runs in the worker; runtime/probes.ts answers the probes
  * inside the state machine.
  *
- * A probe is a query that runs one handler on a copy of the state, and then undoes its changes. So the old and the new
- * code can be given the same calls, and a call that fails only with the new code reveals a bug.
+ * A probe is a query that runs one handler on a copy of the state, and then undoes the handler's changes. The old and
+ * the new code get the same probes. A probe that fails only with the new code reveals a bug.
  *
  * Most probes repeat a recent call. They leave out that call's idempotency key, because with the key the state machine
  * would return the stored outcome of the original call, and the handler would not run.
@@ -52,9 +52,9 @@ export function fewOfEach<Item>(items: readonly Item[], nameOf: (item: Item) => 
 const queryOf = (probe: Probe): Uint8Array => Buffer.concat([Uint8Array.of(TYPED_QUERY.probe), encodeValue(probe)]);
 
 /**
- * Returns the queries with which the dry run checks the new code. The first query makes the new code compare its
- * definition with a summary of the old one (runtime/definition-summary.ts). The others are probes, made from recent
- * calls and pending timers. Probes that already fail with the old code are left out.
+ * Returns the queries with which the dry run checks the new code. The first query carries a summary of the old
+ * machine's definition, which the new code compares with its own (runtime/definition-summary.ts). The other queries are
+ * probes, made from recent calls and pending timers. Probes that already fail with the old code are left out.
  * @param recent The latest commands and queries. If null, only the first query is returned.
  * @param read Runs a query with the old code.
  */

@@ -9,9 +9,10 @@ import { TYPED_QUERY } from './calls.ts';
  * What a rollback does with one call. A call is one run of a command or timer that took effect after the migration.
  * - `replayed`: the old code runs the call again, with the same result, events and timers.
  * - `differs`: the old code runs the call again, but the validated input, the result, the events or the timers differ.
- *   The state gets the old code's changes. The results, events and timers of the first run stay as they were.
- * - `lost`: the old code cannot run the call, so its changes to the state are lost.
- * - `stranded`: a pending timer that the old code cannot run. The timer stays, and fails when it is due.
+ *   Only the changes to the state come from this second run. The first run's result, events and timers stay valid.
+ * - `lost`: the old code cannot run the call, so the call's changes to the state are lost.
+ * - `stranded`: applies to a timer that has not fired yet, and that the old code cannot run. The timer stays, and fails
+ *   when it is due.
  */
 export type RollbackFate = 'replayed' | 'differs' | 'lost' | 'stranded';
 
@@ -55,8 +56,8 @@ export interface KeptStateStats {
   /** The file and hash of the bundle that last ran on this state. Null if the machine does not run in a cluster. */
   readonly code: { readonly file: string; readonly hash: string } | null;
   /**
-   * When the state will be dropped, by the log's clock. Null right after the migration, because the state's lifetime
-   * starts to count only when the next `expire` is applied. That is an internal command, which the leader proposes.
+   * When the state will be dropped, by the log's clock. Null right after the migration: the state's lifetime begins
+   * only when the leader's next internal command `expire` is applied.
    */
   readonly untilMillis: number | null;
   /** The size of the kept state and its recorded calls. */

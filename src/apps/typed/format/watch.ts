@@ -1,7 +1,7 @@
 /**
  * The binary format of watched queries, which are long polls. A request holds an ordinary query, and the hash of the
- * answer that the client already has. The worker replies when the answer's hash differs from that, or the wait ends.
- * The state machine sees only the wrapped query.
+ * answer that the client already has. The worker replies as soon as the query's answer has a different hash, or when
+ * the wait times out. The state machine sees only the ordinary query.
  */
 import * as codec from '../../../wire/codec.ts';
 import { TYPED_QUERY } from './calls.ts';

@@ -64,7 +64,7 @@ function builtIns(): Set<object> {
 }
 
 function freeze(object: object): void {
-  // `fixed` omits the property that a polyfill of `Temporal` must still be able to overwrite, if `object` has one.
+  // `POLYFILLED` names the properties that a polyfill of `Temporal` overwrites. Leave those as they are.
   const fixed = Reflect.ownKeys(object).filter((key) => key !== POLYFILLED.get(object));
   const keys = fixed.filter((key) => Object.getOwnPropertyDescriptor(object, key)?.writable);
   for (const key of keys) if (isOverridden(object, key)) allowOverriding(object, key);
@@ -82,8 +82,9 @@ function freeze(object: object): void {
 }
 
 /**
- * Returns null if `Object.freeze` can be used on `object`. Otherwise returns the properties that must stay writable,
- * which may be none. `freeze` then seals the object, and makes its other properties read-only one by one.
+ * Returns the properties of `object` that must stay writable, or null if a plain `Object.freeze` will do. An empty list
+ * means that no property stays writable, but that `Object.freeze` must still be avoided. Given a list, `freeze` seals
+ * the object and makes the unlisted properties read-only one by one.
  */
 function openKeysOf(object: object): readonly Key[] | null {
   // In V8, storing an item in an array or a typed array becomes ten times slower if `Object.freeze` was called on
@@ -92,8 +93,8 @@ function openKeysOf(object: object): readonly Key[] | null {
   // Redefining `constructor` or `Symbol.iterator` would turn off V8's fast `map`, `slice` and spread.
   if (object === Array.prototype) return ['constructor', Symbol.iterator];
   if (object === TypedArray.prototype || object instanceof TypedArray) return ['constructor'];
-  // Generators and subclasses that were compiled to ES5 assign `constructor` and `Symbol.iterator`. `allowOverriding`
-  // cannot be used, because its accessors would turn off V8's fast iteration.
+  // Generators and subclasses that were compiled to ES5 override `constructor` and `Symbol.iterator` by assignment.
+  // `allowOverriding` cannot be used, because its accessors would turn off V8's fast iteration.
   if ([ITERATOR, Function.prototype, ...EXTENDED].includes(object)) return ['constructor', Symbol.iterator];
   // `Object.freeze` would keep a polyfill from overwriting `Intl.DateTimeFormat` (see `POLYFILLED`).
   if (object === Intl) return [];
@@ -111,9 +112,9 @@ function isOverridden(object: object, key: Key): boolean {
 }
 
 /**
- * Makes a property read-only on `object`, but still assignable on objects that inherit from it. A plain read-only
- * property on `Error.prototype` would also forbid `this.name = 'MyError'`. So the property becomes an accessor. Its
- * setter defines the property on the object that is assigned to, which throws if that object is the frozen built-in.
+ * Makes a property read-only on `object`, but still assignable on objects that inherit it, as in
+ * `this.name = 'MyError'`. The property becomes an accessor whose setter defines an own property on the target of the
+ * assignment. If the target is the frozen built-in itself, the setter throws.
  */
 function allowOverriding(object: object, key: Key): void {
   const inherited: unknown = Reflect.get(object, key);

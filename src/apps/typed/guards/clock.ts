@@ -4,7 +4,7 @@
  *
  * - A command gets the time and the seeded random numbers of its log entry.
  * - A query, a migration and the code that creates the initial state have no log entry. There, the three functions
- *   throw if the user's code calls them. If a library calls them, they return made-up values, and
+ *   throw if the user's code calls them, except for `new Date()` in a query. Libraries get made-up values, and
  *   `withoutClockOrRandomness` checks that these values do not affect the result.
  * - While the machine's module loads, the functions throw for the user's code, and return fixed values to libraries.
  * - Outside the machine, the functions work as usual.
@@ -45,15 +45,14 @@ const NO_ENTRY = 'only a command has the clock and randomness of the log, so pas
 const USE_NOW = 'use context.now in a command';
 
 /**
- * The made-up times that libraries get. They are chosen so that a result that depends on the clock is likely to differ
- * between them. One lies in the winter of 1970 and the other in the summer of 2200, before and after the dates of most
- * programs. They differ in every field (year, month, hour and so on).
+ * The made-up times that libraries get: the winter of 1970 and the summer of 2200. Most dates that programs use lie
+ * between the two, and the two differ in every field (year, month, hour and so on). So a result that depends on the
+ * clock is likely to change from one time to the other.
  */
 const DISTANT_TIMES = [0, Date.UTC(2200, 6, 20, 13, 31, 41, 501)];
 /**
- * A stack trace shows who has read the clock: the user's code or a library. `withoutClockOrRandomness` traces only this
- * many reads, and treats later reads as those of a library. A trace costs more than the library's own work, such as
- * parsing a date.
+ * To tell whether the user's code or a library has read the clock, the guard takes a stack trace. That is slow, so
+ * `withoutClockOrRandomness` traces only this many reads. Later reads are assumed to come from a library.
  */
 const MAX_TRACED_READS = 8;
 
@@ -133,8 +132,8 @@ function readMadeUp(what: string): MadeUpClock {
   if (madeUp.reads < MAX_TRACED_READS) {
     const trace = tracedError(what);
     madeUp.traces.push(trace);
-    // The user's code may make one kind of call: `new Date()` in a query. With the library date-fns, parsing requires
-    // it: `parse(text, format, new Date())`. This is safe, because the query is run again at both DISTANT_TIMES, and
+    // As an exception, the user's code may call `new Date()` in a query, because parsing with date-fns requires it:
+    // `parse(text, format, new Date())`. Allowing it is safe, because the query is run again at both DISTANT_TIMES, and
     // fails if its answer changes.
     const mayBeParsing = what === 'new Date()' && madeUp.millis === 'present';
     if (!mayBeParsing && callerIn(trace) === 'user') refuse(what, NO_ENTRY);
@@ -144,9 +143,8 @@ function readMadeUp(what: string): MadeUpClock {
 }
 
 /**
- * Returns a made-up random number. The run whose clock shows the year 2200 gets about `1 - x` where the other runs get
- * `x`. For example, its first number is almost 1 instead of 0. A result that depends on the numbers is therefore likely
- * to differ between the runs.
+ * Returns a made-up random number. In the run whose clock shows the year 2200, the numbers are mirrored: `x` becomes
+ * about `1 - x`. A result that depends on the numbers is therefore likely to differ between the runs.
  */
 function madeUpRandom(): number {
   const clock = readMadeUp('Math.random()');

@@ -26,9 +26,7 @@ function framesOf({ stack }: Pick<Error, 'stack'>): Frame[] {
     .map(([, directory = '', place = '']) => ({ place, isLibrary: directory.includes('/node_modules/') }));
 }
 
-/**
- * Returns `file:line` of the innermost frame in the user's files, or of the innermost library frame if there is none.
- */
+/** Returns `file:line` of the innermost frame in the user's files. Falls back to the innermost frame in a library. */
 export function placeOf(error: Error): string | undefined {
   const frames = framesOf(error);
   return (frames.find(({ isLibrary }) => !isLibrary) ?? frames[0])?.place;

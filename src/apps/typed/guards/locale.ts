@@ -14,8 +14,9 @@ interface Service {
 
 /**
  * Returns a function that rewrites the arguments of a call, so that the argument at `position` is a supported locale.
- * JavaScript falls back to the host's locale if the argument is missing, or names a locale that `service` does not
- * support, such as the commonly used 'default'. In both cases the function substitutes en-US.
+ * The function substitutes en-US in the two cases where JavaScript would fall back to the host's locale:
+ * - The argument is missing.
+ * - It names a locale that `service` does not support, such as the commonly used 'default'.
  */
 function withLocale(service: Service, position = 0): (given: unknown[]) => unknown[] {
   // Cache the last lookup, because a sort asks for the same locale in every comparison.

@@ -1,5 +1,5 @@
 /**
- * Helpers for the `Temporal` date API, for the guards that keep a typed machine's code deterministic. Only some
+ * The guards that keep a typed machine's code deterministic use these helpers for the `Temporal` date API. Only some
  * versions and builds of Node.js have `Temporal` natively. A state machine may also bundle a polyfill, which installs
  * itself on global objects.
  */
@@ -24,8 +24,8 @@ export function temporalPrototypes(ofClasses: RegExp): object[] {
 }
 
 /**
- * The properties that a polyfill overwrites. Each entry is an object and the name of one of its properties. These
- * properties stay writable when the other built-ins are frozen.
+ * The properties that a polyfill overwrites, as pairs of an object and a property name. The guards leave these
+ * properties writable when they freeze the other built-ins.
  */
 export const POLYFILLED = new Map<object, string>([
   [globalThis, 'Temporal'],
@@ -36,8 +36,9 @@ export const POLYFILLED = new Map<object, string>([
 let originals: (readonly [owner: object, key: string, value: unknown])[] | undefined;
 
 /**
- * Restores the `POLYFILLED` properties to their original values, which the first call of this function saves. It is
- * called before a new bundle loads. Otherwise workers could diverge after a deploy: the new code would see the old
+ * Restores the `POLYFILLED` properties to their original values, which the first call saves.
+ *
+ * Call this before a new bundle loads. Otherwise workers could diverge after a deploy: the new code would see the old
  * code's polyfill on a worker that was already running, but not on a worker that starts later.
  */
 export function removePolyfill(): void {

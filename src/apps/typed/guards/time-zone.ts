@@ -28,9 +28,9 @@ const { parse, UTC } = Date;
 /**
  * Like `Date.parse`, but treats a text without a time zone as UTC.
  *
- * V8 uses the last zone in a text, and falls back on the host's zone only if there is none. So this function passes on
- * only texts that end with a zone: the one that the patterns above find in the text, or else UTC. Even if the patterns
- * find the wrong zone, the result is the same on all hosts.
+ * V8 uses the last zone in a text, and falls back on the host's zone only if there is none. So every text that this
+ * function gives to V8 ends with a zone. That is the zone that the patterns above find in the text, or else UTC. Even
+ * if the patterns find the wrong zone, the result is the same on all hosts.
  */
 function parseInUtc(given: string): number {
   const [text = ''] = given.split('\0', 1); // V8's date parser stops at a NUL character.

@@ -55,16 +55,18 @@ async function releaseOfDefinition(machine: object): Promise<Release> {
   const module = pathToFileURL(path);
   const bundle = await bundleModule(module);
   if (stampOf(path) !== stamp) refuse(`${path} has changed since this process loaded it; restart the process`);
-  // `calls` has one item for each place in the module that defined a machine. Workers run the machine that the module
-  // exports. With several machines, that might not be `machine`.
+  // `calls` holds the places at which the module has called `defineMachine`. Workers run the machine that the module
+  // exports, so if it defines several, they might run a different one from `machine`.
   if (calls.size > 1) refuse(`${path} defines ${calls.size} state machines; give each a module of its own`);
   return { module, bundle };
 }
 
 /**
- * Returns the directory from which the native packages of a built machine are resolved. A built machine does not record
- * where its sources were, so the directory of the running program is used. If the program is a tool inside
- * `node_modules`, such as the Next.js server, the directory of the surrounding project is used instead.
+ * Returns the directory from which a built machine's imports of native packages are resolved. Such packages load
+ * binaries, and so are not in the bundle.
+ *
+ * A built machine does not record where its sources were, so this is the directory of the running program. If that
+ * program is a tool inside `node_modules`, such as the Next.js server, it is the directory of the surrounding project.
  */
 function applicationDirectory(): string {
   const program = process.argv[1];

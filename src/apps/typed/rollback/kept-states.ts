@@ -48,8 +48,8 @@ const HEAD = struct({
 
 interface Expiring {
   /**
-   * When the keeping period began, by the timestamps of log entries. States and reports are created during a code
-   * upgrade, which has no access to a timestamp. So this is null until the next `expire` command sets it.
+   * The log timestamp at which the keeping period began; null until the next `expire` command sets it. It cannot be set
+   * sooner, because kept states and rollback reports are created during a code upgrade, which sees no timestamp.
    */
   sinceMillis: number | null;
 }
@@ -112,7 +112,7 @@ export class KeptStates {
   readonly #options: Required<RollbackBounds>;
   /** The kept states, oldest first. */
   readonly #states: KeptState[] = [];
-  /** The encoded report of the last rollback. It is replicated, because it is the only list of the lost calls. */
+  /** The encoded report of the last rollback. It is replicated, because nothing else lists the calls that were lost. */
   #last: (Expiring & { readonly report: Uint8Array }) | null = null;
 
   constructor(options: Required<RollbackBounds>) {

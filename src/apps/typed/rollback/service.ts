@@ -51,7 +51,10 @@ export const rollbackStatus = (kept: readonly KeptStateStats[]): ServiceStatus =
   lines: totalsOf(kept).map(describe),
 });
 
-/** Adds to each state's counts the calls of all later states, because a rollback to that state must replay them too. */
+/**
+ * Each kept state counts only the calls up to the next kept state. Returns the states with counts of all later calls,
+ * because a rollback affects all of them.
+ */
 function totalsOf(kept: readonly KeptStateStats[]): readonly KeptStateStats[] {
   return kept.map((state, position) => {
     const sum = (field: 'recorded' | 'unrecorded') => kept.slice(position).reduce((all, one) => all + one[field], 0);

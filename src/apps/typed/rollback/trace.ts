@@ -53,8 +53,8 @@ export class Trace {
   /**
    * Runs the handler with a context that records the handler's calls.
    *
-   * @param input The input after validation by the handler's schema, not the raw input. So if the old code's schema
-   *   strips a field that the new code's schema keeps, the replay gets a different checksum and notices the difference.
+   * @param input The input as the handler's schema has returned it, not the raw input. This lets the replay notice if
+   *   the old code's schema strips a field that the new code's schema keeps, because the checksums then differ.
    */
   run(handler: Handler, state: unknown, input: unknown, context: CommandContext): unknown {
     this.#add('input', input);

@@ -19,9 +19,11 @@ import { whileLoading } from './determinism.ts';
  */
 export const RUNTIME_VERSION = 4;
 /**
- * The oldest runtime version whose bundles this package can run. Old bundles must behave as they always did, so every
- * later change of behaviour must be conditional on the bundle's version (`Parts.runtime`). This number must not exceed
- * the runtime version of the last release, or clusters of that release could not be upgraded.
+ * The oldest runtime version whose bundles this package can run. It must not exceed the runtime version of the last
+ * release, or clusters of that release could not be upgraded.
+ *
+ * Old bundles must behave as they always did. So code that changes behaviour must check the bundle's version, which is
+ * the field `runtime` in parts.ts.
  */
 export const OLDEST_RUNTIME_VERSION = 4;
 

@@ -22,14 +22,14 @@ const FLUSH_LAGS = 'records of named logs wait to be packed; slow down and retry
 const MAX_OUTCOME_BYTES = 1024 * 1024;
 /**
  * Once the outcomes of an entry exceed this size, its remaining calls are deferred: they do not run, and the client
- * sends them again. The whole result of an entry must fit into `MAX_RESULT_BYTES` (4 MiB). So this size leaves room for
- * one more outcome of the largest size, all error messages, and the `DEFERRED` outcomes.
+ * sends them again. An entry's whole result must fit into `MAX_RESULT_BYTES` (4 MiB). The remaining 1.5 MiB are for one
+ * more outcome of the largest size, all error messages, and the `DEFERRED` outcomes.
  */
 const ENOUGH_RESULT_BYTES = 2.5 * 1024 * 1024;
 /**
- * Limits the total size of the error messages of one entry. Messages do not count towards `ENOUGH_RESULT_BYTES`,
- * because workers could then defer different calls: a message may quote an error of Node.js, so its length may differ
- * between workers.
+ * Limits the total size of the error messages of one entry. A message may quote an error of Node.js, so its length may
+ * differ between workers. Messages must therefore not count towards `ENOUGH_RESULT_BYTES`, or workers could defer
+ * different calls.
  */
 const MAX_MESSAGE_BYTES = 256 * 1024;
 /** Replaces the error messages beyond `MAX_MESSAGE_BYTES`. */
@@ -158,7 +158,7 @@ export class Commands {
   #run(handler: Handler, call: Call, entry: Entry, isTimer: boolean, isRehearsal = false): CallOutcome {
     const { store, timers, events, kept } = this.#parts;
     const { name } = call;
-    // While a state from before a migration is kept, runs are recorded, so that a rollback can replay them.
+    // As long as `kept` holds the state from before a migration, record each call, so that a rollback can replay it.
     const trace = kept.isEmpty ? null : kept.trace(entry);
     const input = validated(handler, name, decodeValue(call.input));
     let outcome: CallOutcome;

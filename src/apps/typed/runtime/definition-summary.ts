@@ -1,13 +1,13 @@
 /**
  * Detects edits of a typed machine that need a new `version` and a migration, but are deployed under the old version.
  * Without this check, such an edit would silently have no effect on the live state, and no earlier state would be kept
- * for a rollback. Two kinds of edit are detected:
- * - A change in the structure of what `state()` returns, such as a new nested field.
- * - A change in a migration that has already run. To find it, the old and the new code each run their migrations again
- *   on the newest kept state (the state from before the last migration), and the results are compared.
+ * for a rollback.
  *
- * During the dry run of a deploy, the running code summarizes its definition, and the new code compares its own
- * definition with that summary.
+ * During the dry run of a deploy, the old code summarizes its definition of the machine. The new code compares its own
+ * definition with that summary, and looks for two kinds of edit:
+ * - A change in the shape of the initial state, which `state()` returns. An example is a new nested field.
+ * - A change in a migration that has already run. The old and the new code each run their migrations again on the
+ *   newest kept state (the state from before the last migration), and the results are compared.
  */
 
 import { decodeSettings, encodeSettings } from '../../../base/machine-settings.ts';
@@ -72,8 +72,8 @@ function isDueToSettings(definition: ConfiguredDefinition, parts: Parts, old: De
   const { settings } = definition.context;
   if (encodeSettings(settings) === old.settings) return false;
   const oldSettings = decodeSettings(old.settings);
-  // The new settings may have a key that the old settings lack. Either the old code knew that setting and it was unset,
-  // or only the new code knows it, and may require it. So try twice: without such keys, and with their new values.
+  // A key may be in the new settings only. Perhaps the old code knew that setting, and it was unset. Or perhaps the
+  // setting is new, and the new code requires it. So try both: leave such keys out, or give them their new values.
   return [oldSettings, Object.freeze({ ...settings, ...oldSettings })].some((one) => {
     try {
       compare(configured(definition, one), parts, old);
@@ -91,8 +91,9 @@ function compare(definition: ConfiguredDefinition, parts: Parts, old: Definition
   const { migrated, defaults } = digestsOf(definition, parts);
   for (const [path, digest] of migrated) {
     const before = old.migrated.get(path) ?? digest;
-    // A field's default is its value in `state()`, and a migration that begins with `...state()` copies it. So if the
-    // migrated field equals its default in both the old and the new code, only the default was edited. That is allowed.
+    // A field's default is its value in `state()`. A migration that returns `{ ...state(), ... }` copies the defaults,
+    // so editing a default changes the migration's result. Allow such an edit: the migrated field then equals its
+    // default in both the old and the new code.
     if (before === digest || (before === old.defaults.get(path) && digest === defaults.get(path))) continue;
     const advice = `first run \`scriptorium rollback ${parts.kept.kept.at(-1)?.version}\``;
     throw new Error(

@@ -32,8 +32,8 @@ let lastBundle: string | null = null;
 export async function whileLoading<Result>(bundle: string, load: () => Promise<Result>): Promise<Result> {
   installDeterminismGuards();
   Error.stackTraceLimit = MAX_FRAMES;
-  // A new bundle must not inherit the previous bundle's `Temporal` polyfill. The polyfill stays if the same bundle is
-  // loaded again, because `checkMachine` runs several instances of one bundle side by side, and they must share it.
+  // A bundle may install a `Temporal` polyfill, which a different bundle must not inherit. Keep the polyfill if the
+  // same bundle is loaded again: `checkMachine` runs several instances of one bundle, which must share the polyfill.
   if (bundle !== lastBundle) removePolyfill();
   lastBundle = bundle;
   // Freeze before any module loads, so that code sees the same globals in a fresh worker as after a deploy.

@@ -76,9 +76,9 @@ export class Events {
   }
 
   /**
-   * Whether the running command must be refused, because it has emitted events while memory is full of records that
-   * wait to be flushed. The leader's backpressure is not enough here: it sees only the size of commands, and a small
-   * command can emit many events.
+   * Whether the running command must be refused, because it has emitted events while memory is full of unflushed
+   * records. The leader slows clients down by the size of their commands, but that does not bound events: a small
+   * command can emit many of them.
    */
   get mustWait(): boolean {
     return this.#count > 0 && !this.#table.ledger.admitsCopies;
@@ -123,8 +123,8 @@ export class Events {
   }
 
   /**
-   * Returns the schema of a log. Throws if the name is invalid, or if the machine declares logs but not this one. A
-   * machine without `events` may emit to any log, and the result is then null.
+   * Returns the schema of a log, or null if the machine has no `events` and so may emit to any log. Throws if the name
+   * is invalid, or if `events` does not list the log.
    */
   #schemaOf(log: string): EventSchemas[string] | null {
     const schema = typeof log === 'string' ? this.#schemas?.[log] : undefined;

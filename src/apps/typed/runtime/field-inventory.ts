@@ -9,7 +9,7 @@ import { type ContainerKind, stepTo } from '../values/kinds.ts';
 /** If an object has more keys than this, its keys are taken to be data, such as ids, and not field names. */
 const MAX_FIELDS = 100;
 /**
- * If a state has this many distinct field names, most of them must really be data too. The inventory then stops
+ * If a state has this many distinct field names, most of them are surely data, such as ids. The inventory then stops
  * recording names, and reports no lost fields.
  */
 const MAX_NAMES = 100_000;
@@ -20,7 +20,7 @@ export class FieldInventory {
    * or a Map that has the key `undefined`.
    */
   invalid: string | null = null;
-  /** The field names that have a value somewhere. The items of a container named `list` are recorded as `list[]`. */
+  /** The field names that have a value somewhere. All items of a container in a field `users` count as `users[]`. */
   readonly #filled = new Set<string>();
   /** The field names that are `undefined` somewhere, each with the first such path. */
   readonly #empty = new Map<string, string>();
@@ -36,10 +36,13 @@ export class FieldInventory {
   /**
    * Describes what this state seems to have lost in a migration, or returns null. There are two signs of a loss:
    *
-   * - This state has an `invalid` value, although neither `before` nor `initial` has one.
-   * - A field is `undefined` wherever it occurs in this state. That counts only with further evidence: `initial` gives
-   *   the field a value, or some field name (this or another) had values in `before` and has none now. It never counts
-   *   if the field is `undefined` somewhere in `initial`, or was already `undefined` wherever it occurred in `before`.
+   * 1. This state has an `invalid` value, although neither `before` nor `initial` has one.
+   * 2. A field is `undefined` wherever it occurs in this state, and there is further evidence:
+   *    - `initial` gives the field a value, or
+   *    - any field name had values in `before`, and has none now.
+   *
+   * The second sign is ignored for a field that is `undefined` somewhere in `initial`, or that was already `undefined`
+   * wherever it occurred in `before`.
    *
    * @param before The inventory of the state before the migration.
    * @param initial The inventory of the state that the new code's `state()` returns.

@@ -2,11 +2,11 @@
  * The idempotency keys that a typed state machine remembers, each with the outcome of its first call. A key is never
  * forgotten early: when the table is full, calls with new keys are refused.
  *
- * Each key is stored as one record in a `Tail`. That class is borrowed from the named logs, because it packs records
- * into a few large buffers, which cost the garbage collector nothing.
+ * Each key is stored as one record in a `Tail`, the class in which a named log holds its newest records. A `Tail` packs
+ * its records into a few large buffers, so the garbage collector has little to do.
  *
- * The header of a record has a timestamp. Here it holds the key's expiry time, not its creation time, so that deploying
- * code with a shorter `keepMillis` does not shorten the life of existing keys. After its header, a record has:
+ * The timestamp in a record's header is the time at which the key expires. It is not the creation time, so that
+ * deploying code with a shorter `keepMillis` does not shorten the life of existing keys. The header is followed by:
  *
  *   the key:             `u16 length` and UTF-8
  *   the command's name:  `u8 length` and ASCII
@@ -25,9 +25,9 @@ import { decodeValue, encodeValue } from '../values/index.ts';
 import { copyBytes, utf8At, utf8Length, writeUtf8 } from '../values/text.ts';
 
 /**
- * A call's input is remembered in order to detect a key that is reused with different input. An input above this size
- * is stored only as a hash, its "fingerprint". An input up to this size is stored whole, because copying is far cheaper
- * than hashing. Its fingerprint is computed only in the rare case that the key is used again.
+ * A call's input is remembered in order to detect a key that is reused with different input. Inputs are compared by a
+ * hash, their "fingerprint". For an input above this size, only the fingerprint is stored. A smaller input is stored
+ * whole, because copying is far cheaper than hashing, and is hashed only in the rare case that its key is used again.
  */
 const MAX_KEPT_INPUT_BYTES = 160;
 /** Stored in place of the input's length to say that a fingerprint follows. It is above MAX_KEPT_INPUT_BYTES. */
@@ -35,8 +35,8 @@ const HASHED = 255;
 const FINGERPRINT_BYTES = 16;
 const OUTCOME_BYTES_PER_KEY = 256;
 /**
- * All outcomes together may take `maxKeys * OUTCOME_BYTES_PER_KEY` bytes, but at least this many. So a small `maxKeys`
- * still leaves space for large outcomes.
+ * The stored outcomes together may take `maxKeys * OUTCOME_BYTES_PER_KEY` bytes or MIN_OUTCOME_BYTES, whichever is
+ * more. The minimum leaves space for large outcomes even if `maxKeys` is small.
  */
 const MIN_OUTCOME_BYTES = 16 * 1024 * 1024;
 /** Limits how many expired keys one call removes, so that the first call after a long pause is not slow. */

@@ -125,7 +125,7 @@ export class TypedMachine implements BuiltInStateMachine {
 
   /**
    * Called after a restore, which may put the cluster on hold: nothing expires and no timer fires until an operator
-   * releases the hold. Only the named logs are told. They keep the flag `logs.isHeld`, which also stops the timers.
+   * releases the hold. The named logs store the hold for the whole machine, as the flag `logs.isHeld`.
    */
   clusterRestored(mark: RestoreMark, entry: EntryContext): void {
     this.#parts.logs.clusterRestored(mark, entry);
@@ -213,8 +213,8 @@ export class TypedMachine implements BuiltInStateMachine {
 }
 
 /**
- * Runs a command or query of the named logs. The named logs throw only for bytes that they cannot decode. Such bytes
- * were most likely meant for another kind of state machine, so the error is reworded to say that.
+ * Runs a command or query of the named logs, which throw only for bytes that they cannot decode. Such bytes were most
+ * likely meant for another kind of state machine, so the error is reworded to name the right way to call this one.
  */
 function runInNamedLogs<Result>(what: string, run: () => Result): Result {
   try {

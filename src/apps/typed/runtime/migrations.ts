@@ -64,7 +64,7 @@ export function adopt(old: Inherited, definition: ConfiguredDefinition, declared
   store.transact((state) => {
     for (const field of missing) (state as Fields)[field] = defaults[field];
   });
-  // If one field has just got its default while an old field is no longer declared, the field was probably renamed.
+  // If a new field has just got its default while an old field is no longer declared, that was probably a rename.
   const dropped = old.fields.filter((field) => !Object.hasOwn(defaults, field) && has(old.store, field));
   if (misfit !== null || needed.length === 0 || dropped.length === 0) return { store, misfit };
   const remedy = isMigrated
@@ -88,12 +88,11 @@ function migrate(old: Inherited, { version, migrations, context }: ConfiguredDef
     if (declared === undefined) throw new Error(`the state has version ${from}, and migrations.${to} is missing`);
     const migration: Migration = (before) => declared(before, context as never);
     steps.push(migration);
-    // Each migration gets a fresh copy of the state from the store, so that its input is the same as if it were
-    // deployed alone. The previous migration's result would not do: an object that it has in two places becomes two
-    // objects in a copy.
+    // Each migration gets a fresh copy of the state from the store, as it would if it were deployed alone. The previous
+    // migration's result can differ from a copy: two references to one object become two separate objects in a copy.
     //
-    // `unused` saves one copy, since `state` is already a fresh copy for the first migration. It can be used only once,
-    // and `made` may call the migration again.
+    // For the first migration, `state` is already a fresh copy. `unused` hands it out only once, because `made` may run
+    // the migration a second time.
     const unused = to === from + 1 ? [state] : [];
     ({ state, store } = made(`the migration to version ${to}`, () =>
       migration((unused.pop() ?? store.copy()) as never),
@@ -130,10 +129,10 @@ const emptyFieldsOf = (state: Fields): string[] =>
   );
 
 /**
- * Checks whether a migration reads a top-level field that the old state does not have. Returns a message if so, and
- * otherwise null. A misspelt `new Map(old.acounts)` gives an empty Map, which looks like a Map that was cleared on
- * purpose. To tell the two apart, the migrations run again on a proxy that records reads. The real run does not use a
- * proxy, because some code cannot handle proxies.
+ * Returns a message if a migration reads a top-level field that the old state does not have, and otherwise null. The
+ * result of the migration cannot show this mistake: a misspelt `new Map(old.acounts)` gives an empty Map, just like a
+ * Map that was cleared on purpose. So the migrations run again here, on a proxy that records reads. The real run does
+ * not use a proxy, because some code cannot handle proxies.
  */
 function findMisread(old: Store, steps: readonly Migration[]): string | null {
   let absent: string | undefined;

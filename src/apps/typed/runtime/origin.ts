@@ -26,8 +26,8 @@ export interface Origin {
 }
 
 /**
- * The newest origin for each path. All machines that a file defines share this object until the file is edited. If a
- * test runner runs the module again, the calls have the same positions as before, so `calls` does not grow.
+ * The newest origin for each path. All machines that a file defines share one origin, until the file is edited. If a
+ * test runner runs the module again, `calls` does not grow, because the machines are defined at the same places.
  */
 const origins = new Map<string, Origin & { readonly calls: Set<string> }>();
 
@@ -62,8 +62,8 @@ export function stampOf(path: string): string {
  * 2. the top level of the module, which is the wanted frame;
  * 3. the module's loader, which is Node.js or a test runner in `node_modules`.
  *
- * So ignore the first frame of Node.js and all frames beyond it. Of the rest, take the outermost frame that is not in
- * `node_modules`.
+ * So this function cuts the stack at the first frame that belongs to Node.js. Of the frames before the cut, it takes
+ * the outermost one that is not in `node_modules`.
  */
 function siteOfModule(stack: readonly NodeJS.CallSite[]): NodeJS.CallSite | undefined {
   const end = stack.findIndex((site) => site.isAsync() || site.getFileName()?.startsWith('node:'));

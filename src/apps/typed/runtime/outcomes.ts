@@ -28,8 +28,8 @@ export class Rejection extends Error {
 export const outcomeOf = (status: number, value: unknown): CallOutcome => ({ status, value: encodeValue(value) });
 
 /**
- * Validates an input, and returns a deep copy of the schema's output. The copy is needed because a schema's default
- * value is a constant of the user's module, which the handler must not be able to change.
+ * Validates an input, and returns a deep copy of the schema's output. The output may contain one of the schema's
+ * default values, which are shared between calls. The copy keeps the handler from changing such a value.
  */
 export const validated = (handler: Handler, name: string, input: unknown): unknown =>
   nativeCopy(checkInput(handler, name, input));
@@ -112,8 +112,8 @@ export function describeThrown(thrown: unknown): string {
 }
 
 /**
- * Whether `value` is a promise. If so, this also silences its rejection. The promise will never be awaited, and an
- * unhandled rejection would end the thread.
+ * Whether `value` is a promise. A state machine never awaits a promise, so this also attaches an empty `catch` handler.
+ * Without that handler, a rejected promise would end the thread.
  */
 export function isAbandoned(value: unknown): value is Promise<unknown> {
   if (typeof value !== 'object' || !(value instanceof Promise)) return false;

@@ -84,12 +84,12 @@ export class Parts {
   /**
    * Restores a snapshot. A state of a lower version than this code's is migrated, and a state of a higher version is
    * rolled back. If this code cannot use the snapshot's state, throws an error that names the remedy.
-   * @param change Given only if this restore is part of a code upgrade. The previous code has then made the snapshot.
+   * @param change Given only in a code upgrade, where `pieces` is the snapshot that the old code has made.
    */
   restore(pieces: Iterable<Uint8Array>, change?: CodeChange): void {
     const iterator = pieces[Symbol.iterator]();
-    // A `for…of` loop that stops early closes its iterator by calling `return`. This wrapper has no `return`, so one
-    // part cannot close `pieces` before the following parts have read theirs.
+    // A `for…of` loop that stops early closes its iterator by calling `return`. `rest` has no `return`, so a loop in
+    // one part's `restore` cannot close `pieces` while later parts still have to read from it.
     const rest = { [Symbol.iterator]: () => ({ next: () => iterator.next() }) };
     const next = (): Uint8Array => {
       const { done, value } = iterator.next();

@@ -18,7 +18,7 @@ import type { ConfiguredDefinition } from './settings.ts';
 const MAX_TIMER_BYTES = 4096;
 const MAX_TIMERS = 256;
 
-/** Returns probes that run pending timers. For each handler, it picks the few timers that fire next. */
+/** Returns probes that run pending timers: for each timer handler, the few timers that fire next. */
 export function timerProbes({ timers }: Parts): CallOutcome {
   const small = timers.pending().filter(({ input }) => input.length <= MAX_TIMER_BYTES);
   const probes = fewOfEach(small, ({ command }) => command)
@@ -28,8 +28,8 @@ export function timerProbes({ timers }: Parts): CallOutcome {
 }
 
 /**
- * Runs a probe, and returns its outcome. If the handler returns, the outcome's value is not the result itself, but a
- * boolean: true unless the result is null or undefined.
+ * Runs a probe, and returns its outcome. The outcome does not contain the handler's result. If the probe succeeds, the
+ * outcome's value is a boolean, which is false if the result was null or undefined.
  *
  * The probe fails if the handler returns NaN or stores NaN in the state. NaN is often the only sign that the code uses
  * a missing field, because arithmetic on `undefined` does not throw.

@@ -14,15 +14,15 @@ import type { Parts } from './parts.ts';
 import type { ConfiguredDefinition } from './settings.ts';
 
 /**
- * The maximum size of a query's answer. The 1024 bytes are for what a reply adds to the answer: its status and length,
- * and one more header if the query is watched.
+ * The maximum size of a query's answer. It leaves 1024 bytes for the rest of the reply: the answer's status and length,
+ * and the answer's hash if the client watches the query (../format/watch.ts).
  */
 const MAX_ANSWER_BYTES = MAX_RESULT_BYTES - 1024;
 
 /**
  * Options for `withoutClockOrRandomness`. If a query has used the clock or randomness, that function runs the query
- * again with other times and random numbers, and compares the answers with `isSame`. `isLogged` is false, because
- * answers do not become replicated state.
+ * again with other times and random numbers, and throws unless `isSame` finds the answers equal. With `isLogged: false`
+ * the first run sees the real time, which is safe because answers do not become replicated state.
  */
 const ANSWERS = {
   isSame: (one: CallOutcome, other: CallOutcome) =>
@@ -72,9 +72,9 @@ export function checkTimers(definition: ConfiguredDefinition, { timers }: Parts)
 /**
  * Throws if a timer's input does not match the handler's schema.
  *
- * A schema may use the clock or randomness. That works when the timer fires, because a log entry is then being applied.
- * Here there is no entry, so the guards (determinism.ts) refuse such a use: they throw, and `refusalCount` rises. That
- * error says nothing about the input, so the input is accepted.
+ * A schema may use the clock or randomness, but only while a log entry is being applied, as when the timer fires. This
+ * check runs outside any entry, so such a use throws and increases `refusalCount()`. That error says nothing about the
+ * input, so the input is accepted.
  */
 function checkInput(handler: Handler, name: string, input: Uint8Array): void {
   const refusals = refusalCount();

@@ -79,7 +79,7 @@ export function rollBackState(
     const verdict = replay(definition, past.store, run);
     tally(name, verdict);
     if (verdict.fate !== 'replayed') calls.push({ name, ...verdict, index, key, input: new Uint8Array(input) });
-    // If a state from an even earlier migration is kept, a rollback to that state must replay this call too.
+    // A state from an even earlier migration may still be kept. Record the call for a later rollback to that state.
     if (verdict.fate !== 'lost') kept.record(run);
   }
   for (const [name, count] of past.unrecorded)
@@ -100,9 +100,9 @@ export const describeKept = ({ version }: ConfiguredDefinition, { kept, last }: 
   outcomeOf(OUTCOME.returned, { version, kept, last } satisfies RollbackAnswer);
 
 /**
- * Throws if a rollback that affects any calls has just run. `fresh` is the report of such a rollback, which happens
- * when code loads a state of a newer version than its own. The dry run of an ordinary deploy makes this check, so that
- * a worker that is started with outdated code cannot undo what clients have done.
+ * Throws if the code in the dry run of an ordinary deploy has caused a rollback that affects any calls. Code causes a
+ * rollback when it loads a state of a newer version than its own, and `fresh` is then the rollback's report. Without
+ * this check, starting a worker with outdated code could undo what clients have done.
  */
 export function checkNothingUndone({ fresh }: KeptStates): void {
   if (fresh === null || fresh.groups.length === 0) return;
@@ -131,9 +131,9 @@ function replay(definition: ConfiguredDefinition, store: Store, run: Run): Verdi
   const entry = new Entry(run.index, 0, run.timestampMillis);
   entry.seed = run.seeds[0] ?? 0;
   const trace = new Trace(entry);
-  // `after` and `emit` have no effect in a replay. But in the original run they validated their arguments with schemas,
-  // which may have drawn random numbers. The handler must go on to draw the same numbers as in that run. So `skip` sets
-  // the random seed to the value that it had when the same `after` or `emit` returned in the original run.
+  // A replay skips `context.after` and `context.emit`. In the original run, they validated their arguments with
+  // schemas, which may have drawn random numbers. The handler must draw the same numbers afterwards as it did then. So
+  // `skip` sets the random seed to the value that the original run recorded at this point.
   const skip = (): void => {
     entry.seed = run.seeds[trace.seeds.length] ?? entry.seed;
   };

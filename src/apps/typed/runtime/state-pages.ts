@@ -1,7 +1,7 @@
 /**
  * Answers the `state` query, which shows one page of the user's state to an operator. Large values are truncated, so
- * that the answer has a bounded size. The code reads the store's nodes (values/nodes.ts) directly. A draft would not
- * do: it can list an object's keys only all together, not one page at a time.
+ * that the answer has a bounded size. This file reads the value store's nodes (values/nodes.ts) directly, because the
+ * proxies that handlers use (drafts) cannot list an object's keys one page at a time.
  */
 import { type CallOutcome, OUTCOME } from '../format/calls.ts';
 import type { CheckedDefinition } from '../format/definition.ts';
@@ -14,8 +14,8 @@ import type { Parts } from './parts.ts';
 
 /**
  * The size of a page is estimated as a weight: 1 for each character or byte, plus VALUE_WEIGHT for each value.
- * Containers count as values too, so the limit on an entry's weight also limits its depth. A deeply nested entry is
- * therefore truncated before it reaches the encoder's depth limit.
+ * A container counts as a value too, so each level of nesting adds weight. A deeply nested entry thus reaches
+ * ENTRY_WEIGHT, and is cut short, before it is too deep to be encoded.
  */
 const VALUE_WEIGHT = 20;
 /** One entry of a page is cut short at this weight. */

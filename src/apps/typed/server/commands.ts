@@ -7,7 +7,7 @@ import type { ServiceStatus } from '../../../net/status/services.ts';
 import type { Service } from '../../../node/worker/service.ts';
 import { type CallsReport, commandStats } from '../format/call-counts.ts';
 
-/** The most commands that are listed. This many fit into a service's status, even with the longest names. */
+/** The maximum number of commands to list. This many fit into a service's status, even with the longest names. */
 const MAX_SHOWN = 50;
 
 export function commandsService(): Service {

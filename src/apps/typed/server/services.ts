@@ -1,8 +1,9 @@
 /**
- * Two services that run in a worker's main thread, beside a typed state machine. `queriesService` serves clients that
- * watch a query: it delays its reply until the query's answer changes. `timersService` makes the leader propose a log
- * entry when a timer is due. After applying entries, the state machine sends each service a report, which the service
- * receives in its hook `applied`.
+ * Two services that run in a worker's main thread, beside a typed state machine:
+ * - `queriesService` serves clients that watch a query. It replies to such a client when the query's answer changes.
+ * - `timersService` makes the leader propose a log entry when a timer is due.
+ *
+ * After applying entries, the state machine sends a report to each service's `applied` hook.
  */
 
 import { createHash } from 'node:crypto';
@@ -19,8 +20,8 @@ import { type TimersReport, type TimersStatus, timersStatus, updateTimersAlarms 
 
 /**
  * Timers stop firing when this share of the worker's memory is used, about 83%. Commands are already refused at
- * `FULL_SHARE`, 75%. Timers get a higher limit because they often free memory, but only a little higher because they
- * can also consume it.
+ * `FULL_SHARE`, 75%. The limit for timers is higher, because firing a timer often frees memory. It is only a little
+ * higher, because firing a timer can also use more memory.
  */
 const MAX_MEMORY_SHARE = FULL_SHARE + (1 - FULL_SHARE) / 3;
 /** One entry fires a limited number of timers. When more are overdue, this many entries are proposed together. */
@@ -29,8 +30,8 @@ const ENTRIES_FOR_BACKLOG = 16;
 const FIRE = Uint8Array.of(FIRE_TIMERS);
 
 /**
- * Queries that only a dry run may send, to its copy of the state. They run commands, migrations, or the schema checks
- * of all timers. On the live state, only a log entry may run such code, so clients must not send these queries.
+ * Queries that only a dry run may send, to its copy of the state. Clients must not send them: these queries run
+ * commands, migrations or the schema checks of all timers, and only a log entry may run such code on the live state.
  */
 const DRY_RUN_QUERIES: ReadonlySet<unknown> = new Set(
   (['fit', 'probe', 'timerProbes', 'definitionSummary', 'checkDefinitionSummary'] as const).map(
@@ -90,8 +91,8 @@ export function timersService(worker: BuiltInContext): Service {
   return {
     applied(report: TimersReport | undefined) {
       timers = report;
-      // `mustWait` means that no timer may fire until records of named logs have been flushed. No wake-up is needed
-      // then: the flush ends with a log entry, and applying that entry calls this hook again.
+      // With `mustWait`, no timer may fire until records of named logs have been flushed to a data blob. No wake-up is
+      // needed then: the flush ends with a log entry, and applying that entry calls this hook again.
       worker.wakeAt(timers?.mustWait === true ? null : (timers?.nextMillis ?? null));
     },
     wake: () =>
@@ -164,9 +165,9 @@ class WatchedQueries {
   /** The queries that have an open request, by the hash of the query. */
   readonly #queries = new Map<string, SharedQuery>();
   /**
-   * A client can watch for any change of the state, with the empty query (`ANY_CHANGE`). The answer to that query is
-   * this random id plus the counter `#changes`, which grows whenever commands are applied. The id keeps the answers of
-   * two workers distinct when their counters happen to be equal.
+   * A random id for the answer to the empty query (`ANY_CHANGE`), with which a client watches for any change of the
+   * state. That answer consists of this id and the counter `#changes`, which grows whenever commands are applied. The
+   * id keeps the answers of two workers distinct when their counters happen to be equal.
    */
   readonly #id = randomHex(16);
   #changes = 0;
@@ -182,6 +183,7 @@ class WatchedQueries {
     let shared: SharedQuery | undefined;
     try {
       const { hash, reply } = await this.#waiters.until({
+        // `Waiters` was made for named logs. Here, the hash of the query takes the place of a log's name.
         logs: [key],
         millis: waitMillis,
         caller,

@@ -6,8 +6,9 @@ import type { Timer } from './queue.ts';
 const { bytes, flag, nullable, repeated, struct, tagged, u32, u64 } = codec;
 
 /**
- * The byte that identifies the command which the leader proposes when a timer is due. The command has no content. It
- * fires the timers that are due at its log entry's timestamp, so it does no harm if it is proposed too early or twice.
+ * The byte that identifies the command for firing timers. The leader proposes this command when a timer is due. The
+ * command names no timer: it fires whichever timers are due at its log entry's timestamp. So it does no harm if it is
+ * proposed too early or twice.
  */
 export const FIRE_TIMERS = 201;
 
@@ -27,7 +28,7 @@ export const FIRED = struct({
   ),
   /** How many attempts to run a timer have ever failed. */
   failed: u64,
-  /** True if no timer may fire until records of named logs have been flushed to a data blob. */
+  /** True if timers are paused because named logs hold too many records in memory. A flush of those logs ends this. */
   mustWait: flag,
 });
 
@@ -42,8 +43,8 @@ const TEXT = bytes(u32).convert(
  * - `set`: how many timers were ever set.
  * - `failed`: how many attempts to run a timer have ever failed.
  * - `count`: how many timers follow in the snapshot.
- * - `suspects`: normally 0. If an operator has skipped a log entry that crashed the machine, the timers that were due
- *   are suspects. They fire one per entry, to show which of them causes the crash (table.ts). This many are left.
+ * - `suspects`: how many timers are still suspected of having crashed the machine; normally 0. When an operator skips a
+ *   log entry, the timers that were due become suspects. They fire one per entry, to reveal the guilty one (table.ts).
  */
 export const HEAD = tagged(
   VERSION,
@@ -64,8 +65,8 @@ export const TIMER: codec.Codec<Timer> = struct({
 });
 
 /**
- * Requests the failed timers whose `sequence` is at least the given number. The answer is a `FAILED_PAGE`, in which
- * long inputs are left out.
+ * Requests the failed timers whose `sequence` is at least the given number. The answer is a `FAILED_PAGE`. In it, a
+ * timer's `input` is empty if the real input is too long.
  */
 export const FAILED_QUERY = tagged(TYPED_QUERY.failedTimers, u64);
 export const FAILED_PAGE = struct({

@@ -32,8 +32,8 @@ export interface TimersStatus extends TimerStats {
 }
 
 /**
- * What the state machine reports to the worker's service that fires the timers. `mustWait` is set while too many
- * records of named logs wait to be flushed to a data blob. No timer fires during that time.
+ * What the state machine reports to the worker's service that fires the timers. `mustWait` means that no timer may fire
+ * now, because too many records of named logs have not been flushed to a data blob yet.
  */
 export type TimersReport = TimerStats & { readonly mustWait?: true };
 

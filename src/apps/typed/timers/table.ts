@@ -28,8 +28,10 @@ const MAX_MESSAGE_LENGTH = 500;
 const MAX_ATTEMPTS = 10;
 const FIRST_PAUSE_MILLIS = 1000;
 /**
- * The limits of one answer of `failedPage`. The page ends when it has `timers` timers, or when their inputs exceed
- * `bytes` in total. A timer whose input is larger than `inputBytes` is listed without its input.
+ * The limits of one page in the list of failed timers (`failedPage`).
+ * - `timers`: the most timers on a page.
+ * - `inputBytes`: a timer with a larger input is listed without its input.
+ * - `bytes`: the page ends once its inputs exceed this size in total.
  */
 const LISTED = { timers: 400, inputBytes: 64 * 1024, bytes: 1024 * 1024 };
 const PIECE_BYTES = 256 * 1024;

@@ -93,8 +93,8 @@ export class ValueReader {
     const key = tag === TAG.utf8 ? this.#utf8(isName) : this.#primitive(tag);
     if (isName && typeof key !== 'string') throw malformed('a key that is no string');
     if (table.find(key) !== undefined || Object.is(key, -0)) throw malformed('a key twice, or the key -0');
-    // Return the string that V8 interns when `key` is used as a property name. All tables with this key then share one
-    // string, which saves memory.
+    // Using `key` as a property name makes V8 intern it, and `Object.keys` returns the interned string. All tables with
+    // this key then share one string, which saves memory.
     return isName && !isIndex(key as string) ? Object.keys({ __proto__: null, [key as string]: 0 })[0] : key;
   }
 

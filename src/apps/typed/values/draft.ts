@@ -3,8 +3,8 @@
  * that the user's code gets in place of an object, array, Map or Set of that state. A write through the proxy changes
  * the node immediately, and the draft remembers how to undo the write.
  *
- * Drafts also keep the hash of their node up to date. A node consists of slots: properties, array items, or entries of
- * a Map or Set. Each slot contributes one number, its *term*, and the node's hash is the sum of these terms.
+ * Each node has a hash of its content, which its draft keeps up to date. A node consists of slots: properties, array
+ * items, or entries of a Map or Set. Each slot contributes one number, its *term*. The hash is the sum of these terms.
  *
  * A slot is *opened* when it is written. It is also opened when an object is read from it, because the user's code may
  * then change that object. Opening saves the slot's old value, and subtracts its term from the hash.
@@ -34,8 +34,8 @@ export interface Scope {
 }
 
 /**
- * Prepares an empty object to be the target that many drafts' proxies share. `console.log` bypasses the traps of a
- * proxy and would print that empty target, so the target gets an inspect hook that shows the draft's content.
+ * Prepares an empty object to be the proxy target that many drafts share. `console.log` bypasses the traps of a proxy
+ * and would print that empty target. So the target gets an inspect hook that shows the draft's content.
  */
 export function emptyTarget<T extends object>(target: T): T {
   return Object.defineProperty(target, inspect.custom, {

@@ -141,7 +141,7 @@ class Encoder extends ValueWriter {
   }
 }
 
-/** An encoder that is kept for reuse, unless a large value has grown its buffer. Undefined while it is in use. */
+/** The encoder to reuse. Undefined while it is in use. An encoder is not kept after a large value, to save memory. */
 let idleEncoder: Encoder | undefined;
 
 /**
@@ -158,8 +158,7 @@ export function encodeValue(value: unknown, name = 'value'): Uint8Array {
   } catch (error) {
     throw UnstorableValue.under(name, error);
   }
-  // Only an empty encoder may be reused, and `take` empties it. Like any call, `take` can overflow the stack, so the
-  // encoder becomes `idleEncoder` only after `take` has returned.
+  // Keep the encoder for reuse only after `take` has emptied it. Like any call, `take` can fail with a stack overflow.
   const bytes = encoder.take();
   if (bytes.length <= 65_536) idleEncoder = encoder;
   return bytes;

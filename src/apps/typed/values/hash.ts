@@ -118,10 +118,12 @@ export function chained(before: number, bytes: Uint8Array): number {
 }
 
 /**
- * Each half of an array's hash is a polynomial: the sum of hash(item) * base ** index, modulo this prime. The base is
- * HIGH_BASE for one half, and LOW_BASE for the other. So moving all items by one place, as `shift` does, takes one
- * multiplication per half. The prime is small enough for products to be exact in a double. Both bases are primitive
- * roots of the prime, so their powers repeat only after PRIME - 1 indexes.
+ * Each half of an array's hash is a polynomial: the sum of hash(item) * base ** index, modulo PRIME. The base is
+ * HIGH_BASE for one half, and LOW_BASE for the other. In this form, moving all items by one place, as `shift` does,
+ * takes only one multiplication per half.
+ *
+ * PRIME is small enough for products to be exact in a double. Both bases are primitive roots of PRIME, so their powers
+ * repeat only after PRIME - 1 indexes.
  */
 const PRIME = 2 ** 26 - 5;
 const HIGH_BASE = 31_415_926;
@@ -137,7 +139,7 @@ function timesPower(factor: number, base: number, exponent: number): number {
   return product;
 }
 
-// The inverses of the bases modulo PRIME (Fermat's little theorem). Multiplying by one divides by its base.
+// The inverses of the bases modulo PRIME (Fermat's little theorem). To divide by a base, multiply by its inverse.
 const HIGH_INVERSE = timesPower(1, HIGH_BASE, PRIME - 2);
 const LOW_INVERSE = timesPower(1, LOW_BASE, PRIME - 2);
 

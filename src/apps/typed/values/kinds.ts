@@ -12,8 +12,8 @@ export type ContainerKind = 'object' | 'dictionary' | 'array' | 'map' | 'set';
 export type Kind = ContainerKind | 'date' | 'bytes';
 
 /**
- * The original Node.js functions, saved when this module loads. In a machine's thread, guards/drafts.ts replaces Node's
- * exports with versions that accept drafts.
+ * Saves Node's original functions when this module loads. In a machine's thread, guards/drafts.ts later replaces them
+ * with versions that treat a draft, which is a proxy for part of the state, as plain data.
  */
 const { isMap, isSet, isEqual } = { ...types, isEqual: isDeepStrictEqual };
 
@@ -110,7 +110,7 @@ export type Visitor = (key: Primitive, value: unknown) => void;
 
 /**
  * Calls `visit` for each entry of an ordinary object, array, Map or Set, in order. For a Set, `visit` gets the member
- * as the key, and undefined as the value. If an `UnstorableValue` is thrown, the entry's key is added to its path.
+ * as the key, and undefined as the value. If an `UnstorableValue` is thrown, adds the entry's key to the error's path.
  */
 export function visitEntries(container: object, kind: ContainerKind, visit: Visitor): void {
   let key: unknown;

@@ -60,9 +60,9 @@ export abstract class Container implements Hashed {
   low = 0;
   readonly kind: ContainerKind;
   /**
-   * Each transaction has a list of its drafts. This is the position of the node's draft in that list, for the last
-   * transaction that used the node. A direct reference would be slower: a reference from a long-lived node to a
-   * short-lived draft costs V8's garbage collector more time than the rest of the command takes.
+   * The position of this node's draft in the transaction's list of drafts. It may be left over from an earlier
+   * transaction. A direct reference would be slower: a reference from a long-lived node to a short-lived draft costs
+   * V8's garbage collector more time than the rest of the command takes.
    */
   draftIndex = 0;
 
@@ -145,7 +145,7 @@ export class Table extends Container {
 
   constructor(kind: ContainerKind) {
     super(kind);
-    this.low = -TAG[kind]; // Negative, so that an empty table's hash differs from that of every array.
+    this.low = -TAG[kind]; // An array's hash is never negative, so no array has the hash of an empty table.
   }
 
   get size(): number {
@@ -185,9 +185,9 @@ export class Table extends Container {
   /**
    * Inserts an entry between its `previous` and `next`.
    *
-   * If a command recurses deeply, the stack can overflow inside this method, and the command must still be rolled back
-   * cleanly. The rollback always restores the hash, but it restores the list only if `linked` has changed. So an
-   * overflow must not leave the entry half linked. That is why `#hashOrder`, which needs the most stack, comes first.
+   * If a command recurses deeply, the stack can overflow inside this method. A rollback unlinks the entry only if
+   * `linked` was set, so an overflow must not leave the entry half linked. That is why `#hashOrder`, which needs the
+   * most stack, comes first. A half-updated hash does no harm, because a rollback always restores the hash.
    */
   link(entry: Entry): void {
     this.#hashOrder(entry, 1);

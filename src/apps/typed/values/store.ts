@@ -28,8 +28,8 @@ function asRoot(state: unknown, transaction?: Transaction): Stored {
 }
 
 /**
- * A transaction for the dry run of a deploy. It also refuses NaN, which usually comes from arithmetic on a missing
- * field.
+ * A transaction for the dry run of a deploy. Unlike an ordinary transaction, it refuses to store NaN, which usually
+ * comes from arithmetic on a missing field.
  */
 class Rehearsal extends Transaction {
   override settle(value: unknown, depth: number): Stored {

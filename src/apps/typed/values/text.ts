@@ -8,8 +8,8 @@ export const SHORT_TEXT = 64;
 const FEW_BYTES = 16;
 
 /**
- * One reusable array of character codes for each length. A single call of `fromCharCode` with such an array makes one
- * string, whereas `+=` would make a string for each character.
+ * `CODES[n]` is a reusable array for the character codes of a text of length n. Passing it to `fromCharCode` creates
+ * one string, whereas building the text with `+=` would create a string for each character.
  */
 const CODES = Array.from({ length: SHORT_TEXT + 1 }, (_, length) => Array.from({ length }, () => 0));
 

@@ -1,8 +1,10 @@
 /**
  * One transaction on a `Store`, which is one run of a command or query. The store keeps the state as a tree of nodes
- * (nodes.ts). The handler never gets a node itself. For a container (an object, array, Map or Set), the transaction
- * lends it a proxy, called a draft (draft.ts). For a leaf (a Date or byte array), it lends a copy. When the handler
- * ends, the transaction either commits, by turning the changes into nodes, or undoes the changes.
+ * (nodes.ts). The handler never gets a node itself. Instead, the transaction lends the handler:
+ * - for a container (an object, array, Map or Set), a proxy called a draft (draft.ts);
+ * - for a leaf (a Date or byte array), a copy.
+ *
+ * When the handler ends, the transaction either commits, by turning the changes into nodes, or undoes the changes.
  */
 import { keepShape } from '../../../base/keep-shape.ts';
 import { build, checkDepth, copy } from './build.ts';
@@ -15,8 +17,8 @@ import { CollectionDraft, ObjectDraft } from './table-drafts.ts';
 import { checkValue, unwrap } from './walk.ts';
 
 /**
- * An item of the undo list, which is ordered newest first. It says that an entry was added to (linked) or removed from
- * (unlinked) a table. A table is the node of an object, Map or Set.
+ * An item of the undo list, which is ordered newest first. It records that an entry was added to a table (linked) or
+ * removed from it (unlinked). A table is the node of an object, Map or Set.
  */
 interface Relinked {
   readonly table: Table;
@@ -55,10 +57,10 @@ export class Transaction implements Scope {
    * Converts a value that the command has left in the state into its stored form. Plain JavaScript objects are copied
    * into new nodes.
    *
-   * The state must remain a tree, even if the command has put one node in several places. So the first place in which
-   * the commit finds a node gets the node itself, which makes a move cheap. Every further place gets a copy. The node's
-   * original place is not overlooked: the command has read the node from there, and the commit visits every place that
-   * the command has read.
+   * The state must remain a tree, even if the command has put one node in several places. So only the first place that
+   * the commit visits gets the node itself, and every further place gets a copy. A node that was merely moved is thus
+   * not copied. If the node is also still in its original place, the commit sees that: the command has read the node
+   * from there, and the commit visits every place that the command has read.
    */
   settle(value: unknown, depth: number): Stored {
     if (isPrimitive(value)) return value;

@@ -308,8 +308,8 @@ const moveMembers = defineCommand({
       throw badOption('--scribe id=host:port is needed: the scribe and its new address');
     const access = await contacts(settings);
     const moved = await Promise.all(settings.scribe.map((given) => movedScribe(parseScribe(given), access)));
-    // Update the cluster file before looking for a leader, because there may be no leader until then. Workers reread
-    // the file to find the moved scribes, whose votes an election may need.
+    // Update the cluster file before looking for a leader. An election may need the votes of the moved scribes, and
+    // workers find those scribes by rereading the file.
     const addresses = new Set([...moved.map((member) => member.address), ...access.scribes]);
     if (settings.peers.length === 0) await writeContacts(settings.cluster, [...addresses].slice(0, MAX_SCRIBES));
     const known = { ...access, scribes: [...addresses] };

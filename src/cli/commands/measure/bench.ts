@@ -200,7 +200,7 @@ const NEEDED_GIB = 3;
 
 /** Rejects with NO_SPACE if the disk of `directory` has too little free space for a benchmark. */
 export async function checkSpace(directory: string): Promise<void> {
-  // If the free space is unknown, go on: creating the files will fail with a more precise error.
+  // `free` is null if the directory cannot be examined. Go on then: creating the files will give a more precise error.
   const free = await freeBytes(directory);
   if (free === null || free >= NEEDED_GIB * 2 ** 30) return;
   throw new ScriptoriumError(
@@ -222,8 +222,8 @@ const isFixed = ({ outstanding, rate, against, reader, sustain: minutes }: Bench
  *
  * - false: neither, because the option was not given.
  * - true: both. This is the result for fixed loads.
- * - 'of the archive': only the archive. This is the result for a search or a sustained load, because these write enough
- *   to fill the scribes' disks.
+ * - 'of the archive': only the archive. This is the result for a search or a sustained load. Both write so much that a
+ *   log without snapshots could fill the scribes' disks.
  */
 const allowedGrowth = (settings: BenchSettings) => settings.allowLogGrowth && (isFixed(settings) || 'of the archive');
 
@@ -263,8 +263,8 @@ function planOf(settings: BenchSettings): Plan {
 const namesCluster = ({ cluster, workers }: BenchSettings): boolean => cluster !== undefined || workers.length > 0;
 
 /**
- * Resolves `--workload auto`. A comparison with other stores uses `set`, because it is fair only if every store keeps
- * the data. A running cluster gets `synthetic`, which works with any state machine.
+ * Resolves `--workload auto`. With `--against`, the workload is `set`, because a comparison is fair only if every store
+ * keeps the data. A running cluster gets `synthetic`, which works with any state machine.
  */
 function workloadOf(settings: BenchSettings): WorkloadName {
   if (settings.machine !== undefined) return 'machine';
@@ -298,7 +298,7 @@ async function openSubject(settings: BenchSettings, parentDirectory: string, con
   const prefix = joined ? `bench:${randomHex(8)}:` : 'bench:';
   if (workload === 'journal') return journalSubject({ parentDirectory, allowBuffered: settings.allowBuffered, verify });
   if (redis !== undefined) {
-    // The report describes the measured disk. Only --dir can tell which disk an already running Redis server uses.
+    // The report describes the disk under test. For a server that is already running, only --dir says which disk it is.
     const system = { ...UNOBSERVED, hardware: () => localHardware(settings.dir ?? null) };
     const subject = await keyValueSubject({ ...splitAddress(redis), system, prefix, verify });
     note(`writing keys that begin with ${prefix}; they are removed afterwards`);

@@ -71,7 +71,7 @@ export interface JobLine {
 
 export const JOB_COMMAND = 'measure-job';
 
-/** The settings of `bench` and `tune` that refer to the local machine, or choose the host. */
+/** The settings of `bench` and `tune` that choose the load's host, or refer to something on the user's computer. */
 interface Placed {
   readonly cluster: string | undefined;
   readonly dir: string | undefined;
@@ -155,7 +155,7 @@ async function runJob(host: Host, job: Job, context: RunContext): Promise<unknow
   if (last.result !== undefined) return last.result;
   if (last.error !== undefined)
     throw new ScriptoriumError(last.error.code, printable(`on ${host.name}: ${last.error.message}`));
-  // If the job never began, the file may hold the report of an earlier job, so it must not be read.
+  // If the job never began, `job.file` may hold the report of an earlier job, and so must not be read.
   if (hasBegun) context.note(`${job.command}: the connection to ${host.name} was closed; fetching the saved report`);
   const saved = hasBegun ? await savedResult(host, job.file) : null;
   if (saved !== null) return saved;

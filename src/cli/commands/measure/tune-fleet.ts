@@ -2,8 +2,8 @@
  * Stores the setting that `tune --apply` has chosen in the `settings.toml` of a fleet (a cluster that `fleet up` has
  * installed), and copies that file to the hosts. The setting then survives restarts.
  *
- * The copying reuses the code of `fleet upgrade`, which would also roll out any other pending change. Therefore the
- * functions here first check that the hosts are up to date: that they already use this machine's package and settings.
+ * The file is copied by the code of `fleet upgrade`, which would also roll out any other pending change. So the
+ * functions here first check that the hosts are up to date, which means that they have the local package and settings.
  */
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
@@ -55,8 +55,8 @@ export async function store(fleet: Fleet, setting: Setting): Promise<void> {
 }
 
 /**
- * Removes the settings that `tune` stored from `settings.toml`, and restarts the servers one by one. The restart is
- * needed because a server that started with a tuned setting does not know the previous value.
+ * Removes from `settings.toml` the settings that `tune` has stored there, and restarts the servers one by one. The
+ * restart is needed because a server that started with a tuned setting does not know the previous value.
  */
 export async function removeStored(fleet: Fleet): Promise<void> {
   await assertUpgraded(fleet).catch(failWith('Nothing was changed'));

@@ -2,9 +2,12 @@
  * `tune`: searches for the number of calls in flight, the commands per call and the server settings that give the best
  * throughput or latency. It measures a temporary cluster, a running cluster, or an embedded log.
  *
- * A server setting can be in effect in three ways. The search tries a setting temporarily (`use`). With `--apply`, the
- * running cluster keeps the best setting until its servers restart (`keep`). If that cluster is a fleet, the setting is
- * also stored in its settings.toml, and so survives restarts (`store`). The search itself is in src/tools/tune.
+ * A server setting can be applied in three ways:
+ * - `use`: temporarily, while the search measures it.
+ * - `keep`: until the servers restart. `--apply` does this with the best setting.
+ * - `store`: permanently, in the settings.toml of a fleet. `--apply` does this too if the cluster is a fleet.
+ *
+ * The search itself is in src/tools/tune.
  */
 
 import { writeFile } from 'node:fs/promises';

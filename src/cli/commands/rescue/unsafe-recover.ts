@@ -1,9 +1,9 @@
 /**
  * `unsafe-recover`: makes a new cluster from the remaining scribes and the archive, after a quorum is permanently lost.
  *
- * Acknowledged entries may be lost, so the command takes two runs. The first run only prints a plan. The second run
- * must repeat the cluster's id and the plan's confirmation code, and is refused if the plan has changed in the
- * meantime.
+ * Acknowledged entries may be lost, so the command must be run twice. The first run only prints a plan with a
+ * confirmation code. The operator passes that code and the cluster's id to the second run, which is refused if the plan
+ * has changed in the meantime.
  */
 import { readArchiveOptions } from '../../../ops/archive/service/open.ts';
 import { planRecovery, type RecoveryPlan, recover } from '../../../ops/operator/offline/unsafe-recovery.ts';

@@ -56,7 +56,7 @@ function latencyRows({ latencyMicros }: Demonstration['recorded']): (readonly st
 }
 
 /**
- * Prints the measurements. Throughput and median latency are also shown relative to the disk probe's results, `disk`.
+ * Prints the measurements. Throughput and median latency are also shown as multiples of those of the `disk` alone.
  */
 function printResult({ recorded, leaderBefore, leaderAfter, readBack }: Demonstration, disk: Disk | null): void {
   const ratio = (value: number, alone = 0): string => (alone > 0 ? `${(value / alone).toFixed(1)} ×` : '');

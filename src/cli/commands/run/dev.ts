@@ -36,9 +36,9 @@ import { httpOptions } from '../../services/streams/options.ts';
 
 const REPLAY_PROGRESS_MILLIS = 2000;
 /**
- * The workers' `--retain-log-mib`: the scribes keep the entries that a snapshot covers, for slow readers, until the log
- * has grown by this much. That flag defaults to a quarter of `--snapshot-log-mib`, which gives 64 MiB on an ordinary
- * worker. `dev` sets a much lower `--snapshot-log-mib`, so it passes 64 explicitly.
+ * The workers' `--retain-log-mib`. For slow readers, the scribes keep the entries that a snapshot covers until the log
+ * has grown by this much more. The flag defaults to a quarter of `--snapshot-log-mib`, which `dev` sets very low. So
+ * `dev` passes the value that an ordinary worker has by default.
  */
 const RETAIN_LOG_MIB = 64;
 
@@ -162,8 +162,8 @@ function serving({ processes, workers }: LocalCluster, signal: AbortSignal): Pro
 }
 
 /**
- * Deploys the module `machine` again whenever the module or its settings file is saved. `given` is the value of
- * `--machine-settings`.
+ * Deploys the module `machine` again whenever the module or its settings file is saved.
+ * @param given - The value of `--machine-settings`: the path of the settings file, or the settings as JSON.
  */
 async function reloadOnSave(
   { clusterFile, workers }: LocalCluster,

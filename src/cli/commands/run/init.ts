@@ -1,9 +1,12 @@
 /**
  * `init`: creates the files of a new cluster. It never overwrites data.
  *
- * With `--scribe`, it writes the cluster file, formats a directory for each scribe, and makes certificates if they are
- * needed. With `--cluster` and `--only`, it formats the directory of one scribe of such a cluster, usually on another
- * host. In both cases `--from` fills the new directories from an archive.
+ * It has two modes:
+ * - With `--scribe`, it writes the cluster file, formats a directory for each scribe, and makes certificates if needed.
+ * - With `--cluster` and `--only`, it formats the directory of one scribe that an existing cluster file lists. This is
+ *   usually done on that scribe's own host.
+ *
+ * In both modes, `--from` fills the new directories from an archive.
  */
 import { join } from 'node:path';
 import { isLoopback, splitAddress } from '../../../net/address.ts';

@@ -200,7 +200,7 @@ async function byFiles(settings: Settings<typeof options>, dir: string, log: Log
   });
   await waitForAddresses([listenAddress, settings.admin], log);
   const place = {
-    // Refuse to start if the directory belongs to another scribe, for example because the wrong one was copied (R26).
+    // Makes the start fail if the directory belongs to another scribe, as after copying the wrong directory (R26).
     ...(expected === undefined ? {} : { identity: { clusterId: expected.clusterId, scribeId: expected.scribeId } }),
     ...splitAddress(listenAddress),
     advertise: settings.advertise ?? (isAnyHost(splitAddress(listenAddress).host) ? expected?.address : undefined),

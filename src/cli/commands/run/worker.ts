@@ -310,8 +310,8 @@ class WorkerStarter {
     const log = this.#log;
     const { resp, http, admin, sentinel } = settings;
     // If this process is killed, its connections must close immediately, so that the other servers notice (R9). Linux
-    // normally closes a dead process's sockets only after it has freed the memory, which is slow. holdMemory() starts a
-    // helper process that shares the memory. The memory then outlives this process, and the sockets close first.
+    // normally frees a dead process's memory, which is slow, before it closes the sockets. holdMemory() starts a helper
+    // process that shares the memory. While the helper lives, Linux cannot free the memory, so the sockets close first.
     holdMemory();
     await waitForAddresses([addressOf(place.host, place.port), resp, http, admin, sentinel], log);
     this.#engine = await openEngine(settings, place, log);

@@ -73,8 +73,10 @@ function exitCodeFor(alarms: readonly Alarm[]): number {
 }
 
 /**
- * Returns the text for a worker's `lease` column. `off`: leases are disabled. `on`: they are enabled, but this worker
- * does not lead. A leader shows `held` or `not held`, depending on whether it has a lease now.
+ * Returns the text for a worker's `lease` column:
+ * - `off`: leases are disabled.
+ * - `on`: leases are enabled, but this worker does not lead.
+ * - `held` or `not held`: this worker leads, and has or lacks a lease at the moment.
  */
 function leaseOf({ role, lease }: WorkerStatus): string {
   if (lease.millis === 0) return 'off';

@@ -14,7 +14,7 @@ import { formatTable, print, printable } from '../../output.ts';
 const REFRESH_MILLIS = 1000;
 /** A server that has not answered within this time is shown as silent, so that it cannot delay the refresh. */
 const ANSWER_MILLIS = 800;
-// ANSI escape sequences. The first switches to the terminal's alternate screen and hides the cursor.
+// ANSI escape sequences. OPEN_SCREEN switches to the terminal's alternate screen and hides the cursor.
 const OPEN_SCREEN = '\u001b[?1049h\u001b[?25l';
 const CLOSE_SCREEN = '\u001b[?25h\u001b[?1049l';
 const START_OF_SCREEN = '\u001b[H';

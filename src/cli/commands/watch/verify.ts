@@ -40,8 +40,8 @@ async function verifyDirectory(directory: string, asJson: boolean): Promise<bool
     });
   else print(`${directory}: ${describeVerdict(found)} (${report.blocks} blocks, ${report.batches} batches read)`);
   if (!asJson && blobs.held > 0) print(`${blobs.held} blobs read; damaged: ${blobs.damaged.join(', ') || 'none'}`);
+  // The journal has a fault if needed entries are unreadable (`damage`), or if a block's header had to be rebuilt.
   // `report.damagedBlocks` alone is no fault, because the log may no longer need the unreadable parts of those blocks.
-  // It is a fault if needed entries are unreadable (`damage`), or if the header of a block had to be rebuilt.
   return verdict !== 'refused' && damage.length === 0 && report.rebuiltBlocks === 0 && blobs.damaged.length === 0;
 }
 

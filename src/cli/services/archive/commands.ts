@@ -40,9 +40,7 @@ const parent = 'archive';
 
 /** How long to wait for the leader to commit a change of the archive's settings. */
 const CHANGE_MILLIS = 30_000;
-/**
- * How long `archive set` waits for the first upload. A large snapshot takes longer; `status` then shows the progress.
- */
+/** How long `archive set` waits for the first upload. If it takes longer, `scriptorium status` shows its progress. */
 const FIRST_UPLOAD_MILLIS = 5000;
 const POLL_MILLIS = 100;
 
@@ -54,8 +52,8 @@ const change = (contacts: Contacts, leader: Leader, archive: ArchiveSetting | nu
   completeMembershipChange(contacts, { leader, change: { kind: 'archive', archive }, deadlineMillis: CHANGE_MILLIS });
 
 /**
- * Merges the options in `named` into the archive's current settings. Refuses a new key for the same URL, because all
- * objects of one archive must be encrypted with the same key.
+ * Returns the archive's current settings, overridden by the options that the user gave (`named`). Refuses a new key for
+ * the same URL, because all objects of one archive must be encrypted with the same key.
  */
 async function settingWith(named: ArchiveOptions, leader: WorkerStatus): Promise<ArchiveSetting> {
   const now = leader.configuration.archive;
@@ -104,7 +102,7 @@ const set = defineCommand({
   },
   optionalOperand: 'archive',
   async run(settings) {
-    // A user who types `archive set off` means `archive off`, but the word would be taken as the name of a folder.
+    // A user who types `archive set off` means `archive off`. Without this check, `off` would be taken for a folder.
     if (settings.archive === 'off')
       throw badOption('to turn the archive off, run `archive off`; for a folder named off, write ./off');
     const contacts = await readContacts(settings, settings.workers);

@@ -13,14 +13,14 @@ import { assertReached, type clusterContacts, contactsIn } from '../../options/c
 import { badOption, type Settings } from '../../options/options.ts';
 import { printable } from '../../output.ts';
 
-/** The deadline of each call. It outlasts a failover, because a shell pipeline that fails cannot simply be rerun. */
+/** The deadline of each call. It outlasts a failover, because a failed shell pipeline cannot simply be rerun. */
 export const DEADLINE_MILLIS = 30_000;
 const RETRY_MILLIS = 200;
 
 /**
- * Returns the leader's status, as soon as that status shows whether the state machine has named logs. It has them if
- * the status includes statistics of named logs. Missing statistics prove nothing until the leader is ready, so in that
- * case this function waits. Rejects with NO_LEADER after `DEADLINE_MILLIS`.
+ * Returns the leader's status, as soon as it shows whether the state machine has named logs. Statistics of named logs
+ * show that it has. Their absence shows the opposite only once the leader is ready, so this function waits for either
+ * the statistics or a ready leader. Rejects with NO_LEADER after `DEADLINE_MILLIS`.
  */
 async function findLeader(contacts: ClusterContacts): Promise<WorkerStatus> {
   const watch = new ClusterWatch();

@@ -17,8 +17,8 @@ export type Format = (typeof FORMATS)[number];
 const NEWLINE = Buffer.from('\n');
 const LENGTH_BYTES = 4;
 /**
- * The largest encoded size of one record in each format. JSON needs up to six bytes for each byte (`\u0001`), and some
- * more for its other fields.
+ * The largest encoded size of one record in each format. In JSON, one byte of content can take six bytes (`\u0001`).
+ * The factor 7 also leaves room for the other fields.
  */
 const MAX_UNIT_BYTES = { lines: MAX_RECORD_BYTES, json: 7 * MAX_RECORD_BYTES, binary: LENGTH_BYTES + MAX_RECORD_BYTES };
 
@@ -61,7 +61,7 @@ export class RecordDecoder {
   *push(chunk: Buffer): Generator<Uint8Array, void> {
     const length = this.#rest.length + chunk.length;
     if (chunk.length > this.#free.length) {
-      // Move to a larger buffer. After the chunk is added, it still has as many free bytes as `#rest` has now.
+      // Move to a buffer with room for `#rest` twice plus the chunk, so that the buffer grows geometrically.
       const memory = Buffer.concat([this.#rest], this.#rest.length + length);
       const free = memory.subarray(this.#rest.length);
       this.#rest = memory;
@@ -109,8 +109,8 @@ export class RecordDecoder {
 }
 
 /**
- * Returns the bytes of the record in a line of JSON, or null if the line is invalid. That includes content that
- * `Buffer` would silently alter: invalid UTF-8, half a surrogate pair, or characters that are not base64.
+ * Returns the bytes of the record in a line of JSON, or null if the line is invalid. A line also counts as invalid if
+ * `Buffer` would silently alter its content: invalid UTF-8, half a surrogate pair, or characters that are not base64.
  */
 function fromJson(line: Buffer): Buffer | null {
   if (!isUtf8(line)) return null;

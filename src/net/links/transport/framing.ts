@@ -37,8 +37,8 @@ export interface Framing {
   /** The addon's handle of this link; null if the addon does not serve the link. */
   readonly native: NativeLink | null;
   /**
-   * How long the addon delayed the current message. On a leader, the addon briefly delays the scribes' acknowledgements
-   * until a quorum of them has arrived. See `awaitQuorum` in links.ts.
+   * How long the addon held back the message that is now being passed to the `message` handler. On a leader, the addon
+   * holds back the scribes' acknowledgements until a quorum of them has arrived (`awaitQuorum` in links.ts).
    */
   readonly heldMillis: number;
   start(handlers: FramingHandlers): void;

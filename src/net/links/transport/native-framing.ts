@@ -2,8 +2,11 @@
  * Native links: connections whose WebSocket frames the C++ addon reads and writes (native/addon/addon_links.h).
  *
  * After the WebSocket upgrade, the addon duplicates the socket's file descriptor and does all further I/O. Node's
- * socket stays open but stops reading. That socket still counts against the port's connection limit, and destroying it
- * closes the link. To report events, the addon writes several of them to a shared buffer, and calls one listener.
+ * socket stays open but stops reading. It still counts against the port's connection limit, and destroying it closes
+ * the link.
+ *
+ * The addon reports events, such as incoming messages, in groups: it writes them to a buffer that it shares with
+ * JavaScript, and then calls one listener.
  */
 import type { Socket } from 'node:net';
 import { addon, type NativeLink, type NativeLinks } from '../../../base/addon/addon.ts';
@@ -15,9 +18,12 @@ import { BINARY, type Framing, type FramingHandlers, type FramingOptions } from 
 /** The size of the shared buffer for events. A message that does not fit is delivered in a buffer of its own. */
 const EVENTS_BYTES = 512 * 1024;
 /**
- * An event's header: u32 link id, u32 payload length, u16 kind, u16 close code, and u32 delay in microseconds. The
- * delay is how long the addon held the event back, as it does with the scribes' acknowledgements on a leader (see
- * `Framing.heldMillis`).
+ * The header of an event in the shared buffer:
+ * - u32 link id
+ * - u32 payload length
+ * - u16 kind
+ * - u16 close code
+ * - u32 microseconds for which the addon held the event back (see `Framing.heldMillis`)
  */
 const EVENT_HEADER_BYTES = 16;
 // The kinds of event.

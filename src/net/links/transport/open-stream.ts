@@ -31,9 +31,10 @@ export function openStream(
   const end = { ...(path === undefined ? { host, port, lookup } : { path }), ...(onread && { onread }) };
   if (credentials === null) return connect(end);
   const named = isIP(host) === 0 ? { servername: host } : null;
-  // In the TLS handshake, a dialler can offer one ALPN protocol name as a hint (first-bytes.ts). That name asks either
-  // for the worker behind a shared port, or for a native link, which is the default of `NativeTlsSocket`. A dialler
-  // never needs both, because workers do not accept native links.
+  // A dialler can offer one ALPN protocol name in its TLS handshake, to ask for one of two things (first-bytes.ts):
+  // - the worker, on a port that a scribe and a worker share;
+  // - a native link. `NativeTlsSocket` asks for this if `protocol` is undefined.
+  // A dialler never needs both, because workers do not accept native links.
   const protocol = namesWorker(address) ? WORKER_PROTOCOL : undefined;
   if (isNative) return new NativeTlsSocket(connect(end), credentials.settings, named?.servername ?? '', protocol);
   const offer = protocol === undefined ? null : { ALPNProtocols: [protocol] };

@@ -18,8 +18,8 @@ import { assert } from '../../../core/assert.ts';
 const SMALL_BYTES = 16 * 1024;
 const LARGE_BYTES = 256 * 1024;
 /**
- * A read of at least this size marks the connection as busy, so that it gets large buffers. The size must be below
- * 16 KiB, which is the most that one read from a TLS socket returns.
+ * A read of at least this size marks the connection as busy, so that it gets large buffers. One read from a TLS socket
+ * returns at most 16 KiB, so this size must be below that for a TLS connection to count as busy.
  */
 const LARGE_READ_BYTES = 8 * 1024;
 /**
@@ -64,9 +64,8 @@ export class ReadBuffers extends EventEmitter {
       this.#usedBytes = 0;
     }
     assert(this.#current.length - this.#usedBytes > LARGE_READ_BYTES, 'a read buffer has room for the next read');
-    // Leave the last byte unused, so that no message fills a whole buffer. A receiver that keeps a message normally
-    // copies it, but not if the message fills its buffer (`keptFrame` in transport.ts). The kept message would then be
-    // overwritten when this buffer is reused.
+    // Leave the last byte unused, so that no message fills a whole buffer. `keptFrame` (transport.ts) may let a
+    // receiver keep such a message without copying it, and the message would be overwritten when the buffer is reused.
     return this.#current.subarray(this.#usedBytes, -1);
   }
 }

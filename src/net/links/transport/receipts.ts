@@ -1,7 +1,7 @@
 /**
- * Keeps a slow link from looking dead to a side that sends a lot of data. That side's pings are queued behind its own
- * data, so the pongs come back too late. Therefore a receiver that has nothing else to send shows that it is alive with
- * a "receipt": an unsolicited WebSocket pong (RFC 6455 §5.5.3). This class decides when a receipt is due.
+ * Keeps a slow link from looking dead while one side sends a lot of data. The sender's pings are queued behind that
+ * data, so the pongs would come back too late. A receiver that has nothing else to send therefore shows that it is
+ * alive with a "receipt": an unsolicited WebSocket pong (RFC 6455 §5.5.3). This class decides when a receipt is due.
  */
 import { systemClock } from '../../../base/clock.ts';
 

@@ -2,9 +2,10 @@
  * Chooses the transport of a client or a server. By default, the C++ addon serves the links between workers and scribes
  * ("native" links), and Node's sockets serve all others.
  *
- * uWebSockets.js is an optional package, which is loaded only if the transport `uws` is chosen. It cannot dial, and it
- * cannot take over a connection from a port that a scribe and a worker share. So Node's sockets are used for dialling
- * and for shared ports even then. It also cannot report a client's certificate, so `uws` is refused with TLS.
+ * The transport `uws` uses uWebSockets.js, an optional package that is loaded only if chosen. It has three limits:
+ * - It cannot dial, so Node's sockets still do the dialling.
+ * - It cannot serve a port that a scribe and a worker share, so Node's sockets still serve such a port.
+ * - It cannot report a client's certificate, so `uws` is refused with TLS.
  */
 import { addon, type NativeLinks } from '../../../base/addon/addon.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';

@@ -2,9 +2,11 @@
  * The interface of all transports. A transport listens and dials, and yields links. A link delivers binary frames in
  * order, but may break at any moment, and then loses the frames in flight (R15).
  *
- * select.ts chooses the transport. ws.ts is the default, on Node's sockets: it opens a connection (open-stream.ts,
- * upgrade.ts) and wraps it in a `SocketLink`. That link's frames are encoded by the library `ws` (ws-frames.ts), or by
- * the C++ addon (native-framing.ts), which makes the link "native". uws.ts listens with the library uWebSockets.js.
+ * select.ts chooses between two transports:
+ * - ws.ts is the default. It opens a connection on Node's sockets (open-stream.ts, upgrade.ts), and wraps it in a
+ *   `SocketLink`. Either the library `ws` (ws-frames.ts) or the C++ addon (native-framing.ts) encodes the frames.
+ *   A link that uses the addon is called "native".
+ * - uws.ts listens with the library uWebSockets.js.
  */
 
 import type { NativeLink, NativeLinks } from '../../../base/addon/addon.ts';
@@ -30,8 +32,8 @@ export interface Link {
   /** The role and id in the peer's certificate; null without TLS. */
   readonly certified: CertifiedName | null;
   /**
-   * True if the receiver may keep a received frame without copying it, because the link never reuses its memory. This
-   * holds only for a frame that fills its whole `ArrayBuffer` (see `keptFrame`).
+   * True if the link never reuses the memory of a received frame that fills its whole `ArrayBuffer`. The receiver may
+   * then keep such a frame without copying it (see `keptFrame`).
    */
   readonly givesFramesAway?: boolean;
   /** Set if the addon reads and writes this link. */

@@ -18,9 +18,9 @@ const REFUSAL_HEADER = 'scriptorium-refusal';
  */
 const NATIVE_HEADER = 'scriptorium-native';
 /**
- * With this response header, the acceptor says that large messages may be sent whole. An acceptor that omits it may be
- * uWebSockets.js, which does not report a partly received message, so the sender of a large message would seem silent.
- * To such an acceptor, the dialler sends large messages in fragments (see `sendsFragments` in framing.ts).
+ * With this response header, the acceptor says that the dialler need not split large messages into fragments.
+ * Fragments are for an acceptor that uses uWebSockets.js. That library reports nothing until a whole message has
+ * arrived, so the dialler would seem silent for that long (see `sendsFragments` in framing.ts).
  */
 const WHOLE_HEADER = 'scriptorium-whole';
 const MAX_REFUSAL_CHARACTERS = 400;

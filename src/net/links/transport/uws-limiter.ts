@@ -21,9 +21,11 @@ export class UwsLimiter {
   /** Number of open connections that are not WebSocket links. */
   #unauthenticatedCount = 0;
   /**
-   * The handles of the connections that the limiter can close, oldest first. None of these has sent a request yet. A
-   * handle becomes invalid when its connection sends a request or closes, and the library does not say which connection
-   * that was. So either event empties the whole list. The other connections stay open, but can no longer be evicted.
+   * The handles of the connections that the limiter can close, oldest first. None of these has sent a request yet.
+   *
+   * A handle becomes invalid when its connection sends a request or closes, and the library does not say which
+   * connection that was. So either event empties the whole list. The connections that are dropped from the list in this
+   * way stay open, but can no longer be evicted.
    */
   #unauthenticated: UnauthenticatedSocket[] = [];
   /** True while the limiter itself closes a connection. That handle is already off the list, so the rest stay valid. */
@@ -45,8 +47,8 @@ export class UwsLimiter {
     const max = Math.max(MIN_UNAUTHENTICATED, this.#capacity * UNAUTHENTICATED_SHARE);
     const isFull = this.#unauthenticatedCount + this.#links.size > this.#capacity;
     const isCrowded = isFull || this.#unauthenticated.length > max || this.#unauthenticatedCount > 2 * max;
-    // Connections that were dropped from the list still count toward the limits, but cannot be evicted. So the new
-    // connection is spared if it is the only one on the list. Otherwise the dropped ones could lock out new clients.
+    // Connections that were dropped from the list still count toward the limits, but cannot be evicted. So that they do
+    // not lock out new clients, the new connection is spared if it is the only one on the list.
     const isSpared = this.#unauthenticated.length === 1 && this.#links.size < this.#capacity;
     if (!isCrowded || isSpared) return;
     this.#isEvicting = true;

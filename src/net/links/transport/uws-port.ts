@@ -24,7 +24,8 @@ export async function loadUws(): Promise<Uws | Error> {
 }
 
 /**
- * Makes a uWebSockets.js app listen. Port 0 picks a free port. `stop` stops listening, and leaves connections open.
+ * Makes a uWebSockets.js app listen on the port `asked`, or on a free port if `asked` is 0. The returned function
+ * `stop` closes the port, but leaves existing connections open.
  * @throws PORT_IN_USE, ADDRESS_UNAVAILABLE, BAD_OPTION.
  */
 export async function listenOn(
@@ -73,8 +74,10 @@ function bind(app: TemplatedApp, host: string, port: number): Promise<ListenSock
 }
 
 /**
- * Finds a free port, or checks that the port `wanted` is free. uWebSockets.js could choose a free port itself, but its
- * socket would then lack SO_REUSEADDR. `listenOn` needs that option to reopen the port after it has closed it.
+ * Finds a free port, or checks that the port `wanted` is free.
+ *
+ * uWebSockets.js could choose a free port itself, but its socket would then lack SO_REUSEADDR. Without that option,
+ * `listenOn` could not reopen the port after closing it for lack of file descriptors.
  */
 async function freePort(host: string, wanted = 0): Promise<number> {
   const server = createServer();

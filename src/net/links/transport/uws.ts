@@ -36,8 +36,8 @@ class UwsLink implements Link {
   #socket: WebSocket<UserData> | undefined;
   #closing = false;
   /**
-   * Set while a closing link sends its queued data. `code` and `reason` are for the close frame that follows the data.
-   * Meanwhile `watchDrain` aborts the link if it stops making progress, and `stopWatching` ends that watch.
+   * Set while a closing link is still sending its queued data. `code` and `reason` are for the close frame that follows
+   * the data. `stopWatching` cancels the watchdog (`watchDrain`) that aborts the link if the sending stalls.
    */
   #draining: { readonly code: number; readonly reason: string; stopWatching(): void } | null = null;
   #closeCode: number | undefined;
@@ -96,8 +96,9 @@ class UwsLink implements Link {
   }
 
   /**
-   * Called for each ping or pong, which shows that the peer is alive. A dialler sends a large message in fragments of
-   * `MARK_BYTES`, with a pong between them. `isFragment` is true for such a pong: it shows that a fragment has arrived.
+   * Called for each ping or pong, which shows that the peer is alive.
+   * @param isFragment True if this pong means that another `MARK_BYTES` of a large message have arrived. The library
+   *   reports only whole messages, so a dialler sends a large one in fragments of that size, with pongs between them.
    */
   mark(isFragment: boolean): void {
     this.#received += 1;
@@ -106,8 +107,8 @@ class UwsLink implements Link {
   }
 
   /**
-   * Sends a receipt if one is due. A receipt shows a peer on a slow link that its data is arriving (receipts.ts). It is
-   * normally a pong, but uWebSockets.js cannot send a pong, so this transport sends a ping.
+   * Counts `bytes` as received, and sends a receipt if one is due. A receipt tells a peer on a slow link that its data
+   * is arriving (receipts.ts). Receipts are normally pongs, but uWebSockets.js cannot send a pong, so it sends a ping.
    */
   #acknowledge(bytes: number): void {
     if (this.#receipts.isDueAfter(bytes)) this.#socket?.ping();

@@ -23,8 +23,8 @@ export class WriteGatherer {
   }
 
   /**
-   * Returns true if it has taken a copy of `frame`, to be written with others. Returns false if the caller must write
-   * the frame itself now. In that case, all earlier frames have already been written.
+   * Returns true if a copy of `frame` was queued, to be written with other frames. Returns false if the caller must
+   * write the frame itself now. In that case, all earlier frames have already been written.
    */
   gather(frame: Uint8Array): boolean {
     if (frame.length > MAX_COPIED_BYTES) {

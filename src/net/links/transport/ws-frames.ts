@@ -14,20 +14,21 @@ import { MAX_COPIED_BYTES, WriteGatherer } from './write-gatherer.ts';
 import { Receiver, Sender } from './ws-library.ts';
 
 /**
- * The payload of the pong that is sent between two fragments of a large message, to show that the sender is alive. Its
- * one byte distinguishes it from the empty pongs of receipts.ts.
+ * The payload of the pong that is sent between two fragments of a large message, to show that the sender is alive. The
+ * payload is one byte long, so that the receiver can tell this pong from the empty pongs of receipts.ts.
  */
 const MARK = new Uint8Array(1);
 
 /**
- * A message that arrives in very many small pieces is costly, so `start` gives `ws` two limits on their number. Each
- * limit is the number of pieces that a message of `maxFrameBytes` needs, plus `SPARE_PIECES` as a margin.
+ * A message that arrives in very many small pieces is costly, so `WsFraming.start` gives `ws` two limits:
  *
- * - `maxFragments` limits WebSocket fragments. They cost memory, because each keeps alive the whole buffer into which
- *   it was read. The limit assumes fragments of `MARK_BYTES`, the size that our diallers send.
+ * - `maxFragments` limits WebSocket fragments. They cost memory, because a fragment keeps its whole read buffer alive.
+ *   The limit allows a message of `maxFrameBytes` in fragments of `MARK_BYTES`, the size that our diallers send.
  * - `maxBufferedChunks` limits chunks, which are the reads from the socket. They cost time: `ws` joins them
- *   synchronously, which can block the thread so long that a leader loses its leadership. The limit assumes chunks of
- *   `MIN_MEAN_CHUNK_BYTES`. That is less than a full TCP segment, even with the smallest MTU that IPv6 allows.
+ *   synchronously, which can block the thread so long that a leader loses its leadership. The limit allows a message of
+ *   `maxFrameBytes` in chunks of `MIN_MEAN_CHUNK_BYTES`. A full TCP segment is larger, even with IPv6's smallest MTU.
+ *
+ * `SPARE_PIECES` is added to each limit as a margin.
  */
 const SPARE_PIECES = 64;
 const MIN_MEAN_CHUNK_BYTES = 1024;

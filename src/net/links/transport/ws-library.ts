@@ -1,9 +1,10 @@
 /**
  * The two classes of the library `ws` that links use: `Receiver` reads frames, and `Sender.frame` makes them.
  *
- * The library's class `WebSocket` always performs the opening handshake itself, with `node:http`. That rules it out for
- * two reasons. First, we choose between `ws` and the C++ addon only after the handshake. Second, Bun's `node:http`
- * cannot use a socket that we supply.
+ * Links cannot use the library's class `WebSocket`, which always performs the opening handshake itself, with
+ * `node:http`. That causes two problems:
+ * - We choose between `ws` and the C++ addon only after the handshake.
+ * - Bun's `node:http` cannot use a socket that we supply.
  *
  * `ws` exports `Receiver` and `Sender` without types, so this file declares the parts that we rely on.
  */

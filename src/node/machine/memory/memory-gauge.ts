@@ -1,8 +1,9 @@
 /**
  * Memory statistics that the worker's thread (the "host") and the state machine's thread exchange through shared
- * memory, so that neither has to wait for a message. The state machine's thread publishes how much memory the state
- * needs, as measured by memory-meter.ts, and how many client sessions the state has. The host publishes how much memory
- * its own thread uses, which must not be counted as state.
+ * memory, so that neither has to wait for a message.
+ * - The state machine's thread publishes how much memory the state needs (memory-meter.ts), and how many client
+ *   sessions the state has. It also publishes the headroom: the bytes that the process can still take until it is full.
+ * - The host publishes how much memory its own thread uses, which must not be counted as state.
  */
 import { getHeapStatistics } from 'node:v8';
 import { systemClock } from '../../../base/clock.ts';
@@ -10,8 +11,14 @@ import type { MemoryUse } from '../../../core/types.ts';
 import { collectGarbage } from './collect-garbage.ts';
 
 /**
- * The shared fields are, by position: 0 the used share of the memory limit, 1 that limit in bytes, 2 `isCollecting`,
- * 3 `sessions`, 4 `hasCopy`, 5 `hostBytes`, 6 `headroomBytes`.
+ * The number of shared fields. By position, they are:
+ * - 0: the fraction of the memory limit that is needed
+ * - 1: that limit in bytes
+ * - 2: `isCollecting`
+ * - 3: `sessions`
+ * - 4: `hasCopy`
+ * - 5: `hostBytes`
+ * - 6: `headroomBytes`
  */
 const FIELDS = 7;
 /**
@@ -20,14 +27,13 @@ const FIELDS = 7;
  */
 const POLL_MILLIS = { min: 5, max: 250 };
 /**
- * The fastest rate at which the process's need for memory can grow: about 4 GiB per second. A process can obtain only
- * about 2 GiB of pages per second, but each byte of state counts twice, because a snapshot needs a second copy.
+ * The fastest rate at which the headroom can shrink: about 4 GiB per second. A process can obtain about 2 GiB of pages
+ * per second, and each byte of state counts twice, because a snapshot needs a second copy.
  */
 const MAX_BYTES_PER_MILLI = 4 * 1024 * 1024;
 /**
- * V8 lets about this many bytes of unreachable buffers pile up before it collects them. If the process has less
- * headroom (`headroomBytes`) than this, that garbage alone could make it seem full. `publishHostUse` then forces a
- * collection.
+ * V8 lets about this many bytes of unreachable buffers pile up before it collects them. If the headroom is smaller than
+ * this, that garbage alone could make the process seem full, so `publishHostUse` may force a collection.
  */
 const GARBAGE_BYTES = 64 * 1024 * 1024;
 
@@ -50,7 +56,7 @@ export class MemoryGauge {
     this.#fields[0] = share;
   }
 
-  /** True during a forced garbage collection in the state machine's thread. It may be slow, but it is not a hang. */
+  /** True during a forced garbage collection in the state machine's thread. That pause must not count as a hang. */
   get isCollecting(): boolean {
     return this.#fields[2] === 1;
   }

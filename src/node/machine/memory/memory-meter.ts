@@ -3,14 +3,14 @@
  * state machine's thread, and publishes its result in a `MemoryGauge`.
  *
  * There are two limits. The thread dies when its heap is full, and the whole process dies when its container is full.
- * The meter computes the share of each limit that is in use, from 0 to 1, and publishes the higher share. From
- * FULL_SHARE on, the worker's memory counts as full.
+ * The meter computes the share of each limit that is in use, from 0 to 1, and publishes the higher share. The worker's
+ * memory counts as full when that share reaches FULL_SHARE.
  *
- * A snapshot or a deploy makes a temporary second copy of the state, in another thread with its own meter. The process
- * needs room for that copy too (see `ProcessNeed`).
+ * A snapshot or a deploy makes a temporary second copy of the state, in another thread with its own meter. The share of
+ * the process's limit includes room for that copy (see `ProcessNeed`).
  *
- * The size of the heap is meaningful only right after a garbage collection. The thread does not run its event loop, so
- * it cannot receive events about collections. Instead, the meter polls the profile that V8's `GCProfiler` records.
+ * The size of the heap is meaningful only right after a garbage collection. The state machine's thread does not run its
+ * event loop, so it gets no events about collections. Instead, the meter polls the GC profile (V8's `GCProfiler`).
  */
 import { GCProfiler, getHeapStatistics } from 'node:v8';
 import { getEnvironmentData, resourceLimits } from 'node:worker_threads';
@@ -31,8 +31,8 @@ const MIN_TASK_BYTES = 4096;
 /** The heap's size is sampled only once per this many bytes of tasks, because each sample costs a microsecond. */
 const SAMPLE_BYTES = 64 * 1024;
 /**
- * The smallest change in memory use that the meter reacts to, as a fraction of a limit. For example, reading the GC
- * profile costs 50 microseconds, so the meter waits until memory use has changed by one STEP of the heap's limit.
+ * The smallest change in memory use that the meter reacts to, as a fraction of a limit. Reacting is costly: just to
+ * read the GC profile takes 50 microseconds.
  */
 const STEP = 1 / 64;
 /** After this many samples, the GC profile is read and restarted in any case, because it grows with each collection. */
@@ -43,9 +43,9 @@ const MAX_SAMPLES = 256;
  */
 const NEARLY_ALL = 7 / 8;
 /**
- * The share of the process's limit at which a thread forces a garbage collection while a second copy of the state
- * exists. Without a copy, it does so at FULL_SHARE. This share is lower because part of the garbage then belongs to the
- * other thread, and a thread can collect only its own.
+ * The meter normally forces a garbage collection when the process reaches FULL_SHARE of its limit. While a second copy
+ * of the state exists, it does so already at this lower share. Two threads then produce garbage, and each can collect
+ * only its own.
  */
 const TIGHT_SHARE = FULL_SHARE - 6 * STEP;
 /** A second copy of the state is abandoned when the process reaches this share of its limit, to save the worker. */
@@ -101,10 +101,11 @@ export class MemoryMeter {
   }
 
   /**
-   * Tells the meter which code the state machine runs, so that it can decide whether native memory (memory that belongs
-   * to no JavaScript heap) counts as state. If the worker has a process to itself, it always counts. In an embedded
-   * node, the meter cannot tell it from the application's memory. There it counts only if the code could have native
-   * state, because it imports a native package or `node:sqlite`.
+   * Tells the meter which code the state machine runs. That decides whether native memory (memory that belongs to no
+   * JavaScript heap) counts as state:
+   * - If the worker has a process to itself, native memory always counts.
+   * - In an embedded node, native memory may be the application's. It counts only if the state machine imports a native
+   *   package or `node:sqlite`.
    */
   runs(program: Program): void {
     const isNative = 'text' in program && (program.packages.length > 0 || program.text.includes('node:sqlite'));
@@ -158,8 +159,8 @@ export class MemoryMeter {
 
   /**
    * Measures the process's memory. The measurement includes garbage, so this method forces a collection before it
-   * reports the process as full. It forces a further collection only if the share has since grown by more than two
-   * STEPs, or if the second copy of the state has gone since.
+   * reports the process as full. Collections are slow, so it forces the next one only after the share has grown by more
+   * than two STEPs, or after a second copy of the state has been discarded.
    *
    * In the thread of a second copy, this throws if ABANDON_COPY_SHARE is reached even after a collection.
    */

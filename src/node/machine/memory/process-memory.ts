@@ -75,8 +75,9 @@ export interface ProcessReading {
 
 /**
  * Estimates how much memory the process needs at its peak. That is its current memory plus the size of the state,
- * because a snapshot or a deploy makes a second copy of the state. The state consists of the heap and buffers of its
- * thread, plus native memory that belongs to no JavaScript heap, such as a database in a native library.
+ * because a snapshot or a deploy makes a second copy of the state. The size of the state is the sum of:
+ * - the heap and buffers of the state machine's thread;
+ * - the state's native memory, which lies outside all JavaScript heaps, such as a database in a native library.
  */
 export class ProcessNeed {
   /** The process's native memory before there was any state. Only the growth beyond it is attributed to the state. */
@@ -100,8 +101,8 @@ export class ProcessNeed {
   bytesAt({ residentBytes, threadBytes, hostBytes, hasCopy }: ProcessReading, isCopied: boolean): number {
     const otherBytes = residentBytes - threadBytes;
     const nativeBytes = this.hasNativeState ? Math.max(0, otherBytes - hostBytes - this.#baseBytes) : 0;
-    // While a second copy of the state exists, the reading includes it. But the estimate below adds the size of a copy
-    // anyway. To avoid counting the copy twice, these two fields may then shrink but not grow.
+    // While a second copy of the state exists, the reading includes it. The estimate below adds the size of a copy too,
+    // so the copy would count twice. To avoid that, these two fields may only shrink while the copy exists.
     this.#otherBytes = hasCopy ? Math.min(this.#otherBytes, otherBytes) : otherBytes;
     this.#nativeBytes = hasCopy ? Math.min(this.#nativeBytes, nativeBytes) : nativeBytes;
     if (!isCopied) return residentBytes;

@@ -3,9 +3,8 @@
  *
  * A worker normally bundles a machine from its source module. That module does not exist if the application is itself
  * bundled, or is shipped without sources. `scriptorium build` therefore writes the finished bundle as a module that
- * exports only plain data. The machine's code is a single string in that data, so no bundler or minifier changes the
- * code, and it keeps its hash.
- * docs/internals/built-machine.md has the format.
+ * exports only plain data. The machine's code is a single string in that data. Bundlers and minifiers leave a string's
+ * value alone, so the code keeps its hash. docs/internals/built-machine.md has the format.
  */
 import { open, readFile } from 'node:fs/promises';
 import { ScriptoriumError } from '../../../base/errors.ts';

@@ -3,8 +3,8 @@
  *
  * All workers must compute the same results, also in a replay months later. A machine that takes a price from
  * `process.env` works until the variable differs somewhere, and then halts the cluster. A guard at run time would
- * notice the access only when a command executes it. This check runs during bundling instead (see ../bundle.ts), so it
- * sees all of the code before any command runs. Bundles that a cluster has already stored are not checked again.
+ * notice the access only when a command executes it. So this file checks all of the code in advance, during bundling
+ * (see ../bundle.ts). Bundles that a cluster has already stored are not checked again.
  *
  * Host access in the user's own files is refused. Libraries often read a variable such as `NODE_ENV`, so host access in
  * a library is accepted, but the library sees an empty `process.env`. This check catches mistakes; it is not a sandbox.
@@ -24,8 +24,8 @@ const GLOBAL_OBJECTS = ['globalThis', 'global'];
 /** The properties of `process` that are allowed, because they bring no data into the state machine. */
 const ALLOWED_PROCESS_PROPERTIES = ['stdout', 'stderr', 'emitWarning', 'exit'];
 /**
- * The Node.js modules that a machine may import. Each either only computes, or offers clocks, randomness and timers
- * that are guarded at run time.
+ * The Node.js modules that a machine may import. Most only compute. The others offer clocks, randomness or timers,
+ * whose use is guarded at run time.
  */
 const ALLOWED_MODULES =
   /^(node:)?(assert|buffer|console|crypto|events|path|perf_hooks|querystring|stream|string_decoder|timers|url|util|v8|zlib)(\/|$)/;

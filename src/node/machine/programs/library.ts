@@ -39,18 +39,19 @@ export interface CodeSource {
 }
 
 /**
- * A code upgrade whose new code rebuilds the state by replaying the log (`CodeUpgrade.replays`). `index` is the log
- * entry of the upgrade. The new code `to` also applies the earlier entries that the log assigns to the old code `from`,
- * so it "stands in" for the old code.
+ * A code upgrade whose new code rebuilds the state by replaying the log (`CodeUpgrade.replays`). The new code thus
+ * "stands in" for the old code: it also applies the entries before the upgrade. `index` is the upgrade's log index.
  */
 export interface StandIn extends CodeUpgrade {
   readonly index: Index;
 }
 
 /**
- * Returns the code that must apply the entry `index`. That is normally `code`, the code that the log assigns to the
- * entry. But if a later upgrade in `standIns` replaces `code`, the result is the new code of that upgrade, which may in
- * turn be replaced. `standIns` must be in log order.
+ * Returns the code that must apply the entry `index`. For example, if the log assigns the entry to code A, and
+ * `standIns` has later upgrades from A to B and from B to C, the result is C. Without such upgrades, it is A.
+ *
+ * @param code The code that the log assigns to the entry.
+ * @param standIns Must be in log order.
  */
 export const codeInPlaceOf = (code: MachineCode, index: Index, standIns: readonly StandIn[]): MachineCode =>
   standIns.reduce((now, standIn) => (index < standIn.index && isSameCode(now, standIn.from) ? standIn.to : now), code);
@@ -100,9 +101,9 @@ export class CodeLibrary {
   }
 
   /**
-   * Whether `code` was made from the same source as the worker's own code. A bundle's hash also covers the version of
-   * its runtime (`MachineRuntime`). So `code` also counts if it has the hash that the worker's source would get with an
-   * earlier version of the runtime.
+   * Whether `code` was made from the same source as the worker's own code. The two hashes need not be equal, because a
+   * bundle's hash also covers the version of scriptorium's runtime (`MachineRuntime`). So the hashes that the worker's
+   * source would get with earlier versions of the runtime are accepted too.
    */
   isOwnSource(code: MachineCode): boolean {
     return isSameCode(code, this.own) || this.#earlierHashes.includes(code.hash);

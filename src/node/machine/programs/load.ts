@@ -23,9 +23,9 @@ let loads = 0;
  * Evaluates a program, and returns the state machine's factory that it exports. Each call makes a new instance of a
  * bundle. This function replaces globals, so call it only in a thread that is reserved for the state machine.
  * @param home - The URL of the worker's module. The search for native packages starts in its directory.
- * @param mayBeLogged - True if the code may come from the replicated log. A module that exports several possible state
- *   machines is then not refused, and its default export is used. Earlier versions of scriptorium accepted such
- *   modules, and the code that they logged must still load.
+ * @param mayBeLogged - True if the code may come from the replicated log. Normally, a module is refused if several of
+ *   its exports could be the state machine. With this flag, its default export is used. Earlier versions of scriptorium
+ *   accepted such modules, and code that those versions logged must still load.
  * @throws What the module's top level throws.
  */
 export async function loadProgram(program: Program, home: string, mayBeLogged = false): Promise<unknown> {

@@ -1,9 +1,10 @@
 /**
  * Refuses a state machine whose module also contains the application or a test.
  *
- * Workers load a machine's module in each state machine thread, and store its code on the scribes. If that module were
- * the application, the application's server would start again in each thread, and its secrets would be stored. This
- * happens when the machine is defined in the application's file, or when a bundler has merged the two into one file.
+ * Workers load a machine's module in each state machine thread, and store its code on the scribes. If that module also
+ * held the application, the application's server would start in each thread, and its secrets would reach the scribes.
+ *
+ * A module holds both if the machine is defined in the application's file, or if a bundler has merged the two files.
  * Both cases are recognized from the text of the bundle, before any of the code runs.
  */
 import { basename, extname } from 'node:path';

@@ -76,7 +76,7 @@ export class DataBlobAssembler {
     return this.#waiting.has(this.plannedAt(id) ?? 0);
   }
 
-  /** Queues the plan for data blob `id`, which is in the committed log entry `index`. */
+  /** Queues the plan for data blob `id`. `index` is the committed log entry that holds the plan. */
   add(id: number, index: Index): void {
     assert(index > 0, 'a plan comes from an entry of the log');
     const keeper = this.#keeper;
@@ -188,8 +188,8 @@ function addInReads({ source, offset, length, to }: Copy, copies: DataBlobCopy[]
 }
 
 /**
- * Groups spans into reads. A span is a range of at most 1 MiB into which `spansOf` has merged nearby ranges. A group
- * ends once it has READ_BYTES, so the largest group is about twice that size.
+ * Groups `spans` so that each group can be read at once. A span is a range of at most 1 MiB in a data blob (see
+ * `spansOf`). A group ends with the span that makes it reach READ_BYTES, so it has at most about 2 MiB.
  */
 function* readsOf<Span extends DataBlobRange>(spans: readonly Span[]): Generator<readonly Span[], void> {
   let read: Span[] = [];

@@ -25,9 +25,9 @@ import type { JournalStore } from '../log-store.ts';
 /** How long `reach` and `until` wait for this scribe's log to catch up. */
 const LAG_MILLIS = 2000;
 /**
- * `keep()` fails for this long after a bulk batch was found damaged. The scribe then cannot drop the batch from its
- * log, where it can still be repaired. After this time, `keep()` succeeds and leaves a gap in the batch's data blob.
- * Without this limit, a batch that no scribe can read would block log compaction forever.
+ * How long a damaged bulk batch is given to be repaired. During this time `keep()` fails, so the batch stays in the
+ * log, where a repair is possible. Afterwards `keep()` succeeds, and the batch's data blob remains incomplete. Without
+ * this limit, a batch that no scribe can read would block log compaction forever.
  */
 const REPAIR_MILLIS = 30_000;
 
@@ -143,8 +143,8 @@ export class BulkScanner {
 
   /**
    * Makes the scanner skip the entries up to `index`. Call this before a snapshot replaces the log up to that index.
-   * The snapshot makes all those indexes count as committed. But at those indexes the journal may still hold an old
-   * leader's entries that were never committed, and the scanner must not process them.
+   * All indexes up to the snapshot then count as committed, although the journal may still hold an old leader's
+   * uncommitted entries there. The scanner must not process those entries.
    */
   skipTo(index: Index): void {
     this.scanned = Math.max(this.scanned, index);

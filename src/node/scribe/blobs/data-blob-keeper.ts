@@ -374,10 +374,12 @@ export class DataBlobKeeper {
   }
 
   /**
-   * Deletes the data blobs that the catalog in effect declares dead. The deletion waits for running backups. It also
-   * waits until this disk's log has reached the catalog's index: if only this disk survives, it must have every data
-   * blob that its log refers to. A disk that is short of space does not wait, because without more space its log might
-   * never reach that index.
+   * Deletes the data blobs that the catalog in effect declares dead. The deletion waits for two things:
+   * - No backup is reading.
+   * - This disk's log has reached the catalog's index. Until then, the log may refer to dead data blobs, which would be
+   *   needed if only this disk survived.
+   *
+   * A disk that is short of space skips both waits, because without more space its log might never reach that index.
    */
   async #pruneIfDue(): Promise<void> {
     this.#cancelRetry();

@@ -35,12 +35,13 @@ export class ObjectKeeper {
   }
 
   /**
-   * Stores an object. Rejects like `ObjectStore.store`, and also with SNAPSHOT_REFUSED and OVERLOADED.
+   * Stores an object. Rejects like `ObjectStore.store`, and also with SNAPSHOT_REFUSED and OVERLOADED. If the disk is
+   * full, unverified snapshots are dropped to make room.
    *
    * @param known Given only when the object is copied from another scribe.
    * @param known.bytes The object's size. The object is refused immediately if the disk has no room for it.
-   * @param known.covers For a snapshot that is new to this scribe, the last log index that it covers; otherwise 0. If
-   *   the disk is full, unverified snapshots are dropped: those up to this index, or all of them without `known`.
+   * @param known.covers Only unverified snapshots up to this log index may be dropped. If the object is a snapshot that
+   *   is new to this scribe, pass the last index that it covers; otherwise 0. Without `known`, there is no such limit.
    */
   async store(
     kind: ObjectKind,
@@ -59,8 +60,8 @@ export class ObjectKeeper {
       throw new ScriptoriumError('OVERLOADED', `this scribe is already receiving ${MAX_UPLOADS} objects`);
     if (!hasSpaceFor(known?.bytes ?? labels.newest?.bytes ?? 0)) {
       makeSpace();
-      // The size of a worker's upload is only a guess, taken from the newest snapshot. So do not refuse the upload: the
-      // state may have shrunk since.
+      // Do not refuse a worker's upload. Its size is unknown, so the check above assumed the size of the newest
+      // snapshot, and the state may have shrunk since that snapshot.
       if (known !== undefined)
         throw new ScriptoriumError('NO_SPACE', `this disk has no room for ${known.bytes} more bytes`);
     }

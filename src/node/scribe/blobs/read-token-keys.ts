@@ -2,8 +2,8 @@
  * The secret keys behind read tokens. A worker fetches the current key from this scribe, and uses it to sign (with a
  * MAC) the ranges of data blobs that a client may read. The scribe checks the MAC when the client asks for the ranges.
  *
- * Keys exist only in memory and are replaced often. A token expires with its key, and only this scribe decides when
- * that is, so no synchronized clocks are needed. A worker whose certificate is revoked gets no new key, so it can make
+ * Keys exist only in memory and are replaced often. A token expires with its key. Keys expire by this scribe's clock
+ * alone, so no synchronized clocks are needed. A worker whose certificate is revoked gets no new key, and can make
  * valid tokens only until its last key expires.
  */
 import { timingSafeEqual } from 'node:crypto';

@@ -49,8 +49,8 @@ export class RepairRounds {
   }
 
   /**
-   * Enforces a rate limit: waits until transferring `bytes` at `bytesPerMilli` would have ended, had it begun at the
-   * time `since`. Returns the current time, to be passed as `since` in the next call. Rejects after `stop`.
+   * Enforces a rate limit: waits until `bytes / bytesPerMilli` milliseconds have passed after the time `since`. Returns
+   * the current time, to be passed as `since` in the next call. Rejects after `stop`.
    */
   async throttle(since: number, bytes: number, bytesPerMilli = FETCH_BYTES_PER_MILLI): Promise<number> {
     const early = since + bytes / bytesPerMilli - systemClock.now();

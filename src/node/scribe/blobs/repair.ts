@@ -42,8 +42,8 @@ const SCRUB_BYTES_PER_MILLI = (8 * 1024 * 1024) / 1000;
 const MIN_SCRUB_PAUSE_MILLIS = 2000;
 const MAX_SCRUB_PAUSE_MILLIS = 6 * 3600_000;
 /**
- * Without a cap on the duration of a pass, one stall of the disk, times 100, would postpone the next pass for minutes.
- * The cap allows this much time for each read, plus the time that its bytes take at SCRUB_BYTES_PER_MILLI.
+ * Caps the duration of a pass when the pause is computed. Each read adds this much to the cap, plus the time for its
+ * bytes at SCRUB_BYTES_PER_MILLI. Without the cap, one stall of the disk would postpone the next pass for minutes.
  */
 const MAX_SCRUB_STEP_MILLIS = 50;
 /** A round stops fetching data blobs after this time, so that the next round can fetch an urgently needed snapshot. */
@@ -94,9 +94,9 @@ export class BlobRepair {
   missingDataBlobs: readonly Pick<FoundDataBlob, 'id' | 'size'>[] = [];
   readonly repaired = { objects: 0, dataBlobs: 0 };
   /**
-   * A joining scribe does not become a voter until this is true. It is true if the last round fetched all objects and
-   * data blobs that were available, and had found at most one data blob absent. A round that must fetch more takes so
-   * long that the other scribes could be far ahead again by its end.
+   * A joining scribe does not become a voter until this is true. It is true if the last round fetched all available
+   * objects and data blobs, and at most one of those data blobs had been absent here. Fetching more than one takes so
+   * long that the other scribes could meanwhile get far ahead again.
    */
   hasCaughtUp = false;
   readonly #store: RepairParts;
@@ -120,8 +120,8 @@ export class BlobRepair {
   }
 
   /**
-   * True if this scribe needs the data blob, and its copy is absent or incomplete. A damaged copy does not count, since
-   * the status lists it as damaged and not as missing. Nor does a data blob that assembler.ts is about to build.
+   * True if this scribe needs the data blob, and its copy is absent or incomplete. False if assembler.ts is about to
+   * build the data blob. Also false for a damaged copy, which the status lists as damaged and not as missing.
    */
   isShortOf({ id, size }: Pick<FoundDataBlob, 'id' | 'size'>): boolean {
     const { files, dataBlobs, assembler } = this.#store;
@@ -157,8 +157,8 @@ export class BlobRepair {
     const failures = errors.filter((error) => codeOf(error) !== 'RANGE_GONE');
     const answered = Math.min(answers.length, described.answers.length);
     this.hasCaughtUp = 2 * answered >= links.length && hasDataBlobs && failures.every(isLost);
-    // If the metadata of a file is damaged, the scribe cannot tell what the file holds, and calls it "unknown". Delete
-    // such files only when they cannot be needed: all scribes have answered, and no blob is missing here.
+    // A file is "unknown" if its metadata is damaged, so that the scribe cannot tell what it holds. Delete unknown
+    // files only when they cannot be needed: all scribes have answered, and no blob is missing here.
     if (answered > 0 && answered === links.length && hasDataBlobs && errors.length === 0 && !this.#isStartMissing) {
       for (const id of labels.unknown) labels.drop(id);
       files.kept.forgetUnknown();
@@ -237,16 +237,16 @@ export class BlobRepair {
       dataBlobs.catalog,
     );
     // This scribe normally builds a data blob from its own log, when the scanner (bulk-scanner.ts) reaches the entries
-    // with the content. So a fetch is due only once the scanner has passed those entries.
-    // A joining scribe, however, may never receive the entries up to `covered`. So it also fetches the data blobs that
-    // began in those entries. The id of a data blob is the index of the entry in which it began.
+    // with the content. So a fetch is due only once the scanner has passed those entries. But a joining scribe may
+    // never receive the entries up to `covered`, because a snapshot replaces them. So it also fetches the data blobs
+    // that began in those entries. (A data blob's id is the index of the entry in which it began.)
     const due = found.filter(
       ({ id, lastIndex }) => lastIndex <= scanner.scanned || (options.isJoining() && id <= covered),
     );
     const elsewhere = new Set(found.map(({ id }) => id));
-    // Look for needed data blobs that no other scribe has. The catalog says which are needed. Use the newest received
-    // catalog, even if it has not taken effect yet. It takes effect only when the archive has the log up to the
-    // catalog's index, and that may never happen, because a lost data blob stalls the archive.
+    // Look for needed data blobs that no other scribe has. The newest received catalog says which are needed. Do not
+    // use `dataBlobs.catalog` here: a received catalog takes effect there only once the archive has the log up to the
+    // catalog's index. A lost data blob stalls the archive, so that may never happen.
     const { live, open } = dataBlobs.receivedCatalog;
     const nowhere = [
       ...live.filter((id) => !open.includes(id)).map((id) => ({ id, size: 0 })),
@@ -285,8 +285,9 @@ export class BlobRepair {
   }
 
   /**
-   * Fetches one data blob. If some of its blocks are lost on all scribes, the remaining blocks are still stored. But if
-   * this scribe already has a damaged copy, the fetch then fails, because only a complete copy may replace it.
+   * Fetches one data blob. If some of its blocks are lost on all scribes, the result depends on the local copy:
+   * - If it is absent or only incomplete, the remaining blocks are stored.
+   * - If it is damaged, the fetch fails, because only a complete copy may replace it.
    */
   async #fetchDataBlob({ id, size, sources }: FoundDataBlob): Promise<void> {
     const { files, dataBlobs, options } = this.#store;

@@ -1,8 +1,8 @@
 /**
  * Answers the requests about blobs that arrive on one link to a scribe (wire/blob-protocol.ts): reads, lists, uploads,
  * and the leader's instructions on what to keep. Each link has its own `BlobService`, which passes the work to the
- * shared blob store (store.ts). When the link closes, its unfinished uploads are abandoned, and the blobs that it has
- * protected from deletion are released.
+ * shared blob store (store.ts). When the link closes, the service abandons the link's unfinished uploads, and releases
+ * the blobs that were protected from deletion for that link.
  */
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -99,7 +99,7 @@ class Upload {
 export class BlobService {
   readonly #store: BlobStore;
   readonly #uploads = new Map<number, Upload>();
-  /** The error of the last failed upload. Later requests for an upload that no longer exists are refused with it. */
+  /** The error of the last failed upload. A request for an unknown or ended upload is refused with this error. */
   #failure: unknown = new ScriptoriumError('UNREACHABLE', 'there is no such upload on this link');
 
   constructor(store: BlobStore) {
@@ -214,8 +214,8 @@ export class BlobService {
   async #markVerified(id: ObjectId, verification: Verification): Promise<void> {
     const object = this.#store.labels.find(id);
     if (object === undefined) this.#store.missed();
-    // A new verification must replace the stored one even if the worker's clock is behind. So raise its time, if
-    // necessary, to just after the time of the stored one.
+    // Of two verifications, the later one wins. The new one must win even if the worker's clock is behind, so give it a
+    // time after that of the stored verification.
     const verifiedMillis = Math.max(verification.verifiedMillis, (object?.verification?.verifiedMillis ?? -1) + 1);
     await this.#store.objects.markVerified(id, { ...verification, verifiedMillis });
   }

@@ -78,9 +78,9 @@ export class BlobStore {
     this.files = files;
     this.labels = labels;
     this.objects = new ObjectKeeper({ ...options, checkMember });
-    // A plan that has not been carried out yet may copy from data blobs that a later catalog declares dead. Those data
-    // blobs must not be deleted before the plan has run. The keeper deletes the dead data blobs of a catalog only once
-    // `reached()` is at least the catalog's index. So keep `reached()` below the index of the oldest waiting plan.
+    // The keeper deletes the data blobs that a catalog declares dead, once `reached()` is at least the catalog's index.
+    // But a plan that is still waiting may need to copy from those data blobs. So keep `reached()` below the index of
+    // the oldest waiting plan.
     const reached = (): number => Math.min(options.reached(), this.assembler.oldestPlan - 1);
     this.dataBlobs = new DataBlobKeeper({ ...options, files, checkMember, reached });
     this.assembler = new DataBlobAssembler(this.dataBlobs, (...wanted) => entries.readBytes(...wanted), this.missed);
@@ -171,8 +171,7 @@ export class BlobStore {
 
   /**
    * Runs two steps:
-   * - `keep`: the scanner durably saves where the out-of-line values lie in the journal's segments. This step is only a
-   *   retry, and does nothing unless the scanner's last save has failed.
+   * - `keep`: if the scanner has failed to save the positions of the out-of-line values, it tries again.
    * - `compact`: compacts the kept segments.
    *
    * The second step runs even if the first fails, because either step may free the disk space that the other needs.
@@ -187,9 +186,9 @@ export class BlobStore {
   }
 
   /**
-   * Frees the kept segments whose content is mostly no longer needed, by copying the data blobs that are still needed
-   * into files of their own. A segment is skipped if one of its data blobs is incomplete or damaged, because the repair
-   * of that data blob will give it a file of its own.
+   * Frees the kept segments whose content is mostly no longer needed. Each data blob that is still needed is copied
+   * into a file of its own. A segment is skipped if one of its data blobs is incomplete or damaged: that data blob gets
+   * its own file when it is repaired.
    */
   async #compact(): Promise<void> {
     const { files, repair } = this;

@@ -10,8 +10,8 @@ import type { Index } from '../../../core/types.ts';
 /** A hold expires this long after the reader's last read. */
 const LEASE_MILLIS = 60_000;
 /**
- * A hold lasts for at most this long after the reader's link has closed. In that time, the reader may reconnect, or a
- * reader that has finished a snapshot may begin to read the entries after it.
+ * A hold lasts for at most this long after the reader's link has closed. This gives the reader time to reconnect, or to
+ * go on from a finished snapshot to the entries after it.
  */
 const GRACE_MILLIS = 3000;
 const MAX_HOLDS = 4096;

@@ -7,10 +7,10 @@
  *   snapshot is stored, so without the reserve, a disk that the log had filled could never be freed. While the space
  *   cannot be reserved, commands wait.
  *
- * `moveUp` does both jobs once. log.ts calls `moveUp` whenever the snapshots or the free space change. As the log
- * grows, log.ts calls `durable()`, which runs `moveUp` from time to time.
+ * `moveUp` does both jobs once. log.ts calls it whenever the snapshots or the free space change. As the log grows,
+ * log.ts calls `durable()`, which runs `moveUp` from time to time.
  *
- * Constants whose names end in `_SEGMENTS` are sizes, as fractions of one segment of the journal.
+ * Constants whose names end in `_SEGMENTS` are sizes, measured in segments of the journal.
  */
 import type { Clock } from '../../../base/clock.ts';
 import { assert } from '../../../core/assert.ts';
@@ -31,14 +31,12 @@ const PLAN_SEGMENTS = 1 / 256;
 /** The free space is measured again when the log has grown by this much. */
 const MEASURE_SEGMENTS = 1 / 8;
 /**
- * The next snapshot is due when the log has grown to a certain size. A batch whose out-of-line value is still needed
- * counts towards that size with at most this many bytes. The reason is that a snapshot would not free the value's
- * space, and that replaying the log does not read the value.
+ * The next snapshot is due when the log has grown by a certain number of bytes. A batch whose out-of-line value is
+ * still needed counts as at most this many bytes, because a snapshot would gain little: it would not free the value's
+ * space, and replaying the log does not read the value anyway.
  */
 const MAX_COUNTED_BYTES = 64 * 1024;
-/**
- * However fast the log grows, its growth triggers retention at most this often. One run costs more than a large append.
- */
+/** The shortest time between retention runs that the log's growth triggers. One run costs more than a large append. */
 const PLAN_MILLIS = 100;
 
 export interface LogStartParts {
@@ -57,15 +55,15 @@ interface Kept extends KeptSnapshot {
 }
 
 /**
- * The minimum of two sizes:
- * - The reserve. It needs this much for a small snapshot.
- * - The journal's headroom, the space that commands must leave free in the journal. The headroom is for the first entry
- *   of a new leader and for membership changes.
+ * The lower limit for each of these:
+ * - The reserve, so that a small snapshot always fits.
+ * - The journal's headroom, which is the space that commands must leave free in the journal. The headroom is for the
+ *   first entry of a new leader and for membership changes.
  */
 const MIN_HEADROOM_SEGMENTS = 1 / 16;
 /**
- * A log smaller than this is not worth a snapshot. It needs only the minimum reserve, so it may grow even if there is
- * no room for a snapshot. Otherwise a nearly full disk would also block the commands that delete data.
+ * A log smaller than this is not worth a snapshot, so it gets only the minimum reserve. Such a log can then grow even
+ * if the disk has no room for a snapshot. Otherwise a nearly full disk would also block the commands that delete data.
  */
 const MIN_LOG_SEGMENTS = 1 / 8;
 /** The expected size of the next snapshot is `snapshotBytes + GROWTH * logBytes`; see `DiskFacts`. */
@@ -88,8 +86,8 @@ export const isShortOfSpace = ({ freeBytes, segmentBytes, isFull, snapshotBytes,
   isFull || freeBytes < snapshotBytes + logBytes + segmentBytes;
 
 /**
- * True if the next data blobs may be refused for lack of space. `isShortOfSpace` does not catch this case: when data
- * blobs are refused, appends to named logs stop, so the log never grows enough to make `isShortOfSpace` true.
+ * True if the next data blobs may be refused for lack of space. `isShortOfSpace` alone would miss this. Once data blobs
+ * are refused, appends to named logs stop, so the scribe's log never grows enough to make `isShortOfSpace` true.
  */
 const crowdsOutDataBlobs = (disk: DiskFacts): boolean =>
   (disk.dataBlobBytes ?? 0) > 0 && disk.freeBytes < reserveOf(disk) + (disk.dataBlobBytes ?? 0);
@@ -103,7 +101,7 @@ export const wantsSnapshot = (disk: DiskFacts): boolean =>
 
 /**
  * Returns how many bytes to reserve for the next snapshot. On a nearly full disk, that is the snapshot's expected size.
- * While the disk has plenty of room, it is at most one segment, as a guard against other programs that fill the disk.
+ * With plenty of room, the reserve only guards against other programs that fill the disk, and is at most one segment.
  */
 export function snapshotReserveOf({ freeBytes, segmentBytes, snapshotBytes, logBytes }: DiskFacts): number {
   const stepBytes = MIN_HEADROOM_SEGMENTS * segmentBytes;
@@ -114,7 +112,7 @@ export function snapshotReserveOf({ freeBytes, segmentBytes, snapshotBytes, logB
 
 /**
  * Returns the space that data blobs must leave free on the disk. It is one segment more than the threshold of
- * `isShortOfSpace`, so that the log has room to grow. For the size of the reserve file, see `snapshotReserveOf`.
+ * `isShortOfSpace`, so that the log has room to grow. This is not the size of the reserve file (`snapshotReserveOf`).
  */
 const reserveOf = ({ segmentBytes, snapshotBytes, logBytes }: DiskFacts): number =>
   snapshotBytes + logBytes + 2 * segmentBytes;
@@ -138,8 +136,8 @@ export class LogStart {
   /** True while `#hasKept` is preserving out-of-line values in the background. */
   #isKeeping = false;
   /**
-   * When `#hasKept` has tried to preserve the out-of-line values up to a snapshot, it runs `moveUp` again. During that
-   * run, this field holds the snapshot, so that the run does not start the same attempt again. Otherwise it is null.
+   * The snapshot up to which `#hasKept` has just tried to preserve the out-of-line values. It is set only during the
+   * run of `moveUp` that follows the attempt, and keeps that run from starting the same attempt again.
    */
   #keptFor: Kept | null = null;
   #isReserving = false;
@@ -208,9 +206,8 @@ export class LogStart {
     const disk = this.#disk();
     this.#reserve(disk);
     const before = this.#facts(disk);
-    // If the start does not move, choose the snapshot at the current start, because the core takes its configuration
-    // from that snapshot. Usually the core has it already. But if the snapshot was lost from the disk and has been
-    // stored again since, it may not have been passed to the core yet.
+    // If the start does not move, choose the snapshot at the current start. The core takes its configuration from that
+    // snapshot, and may not have received it yet if the snapshot was lost from the disk and then stored again.
     const start =
       nextStart(before) ?? before.snapshots.findLast(({ isWhole, index }) => isWhole && index === before.logStart);
     if (
@@ -240,7 +237,7 @@ export class LogStart {
 
   /**
    * Returns true if the log up to `start` can be dropped without losing out-of-line values. Otherwise returns false,
-   * and preserves those values in the background (`BulkScanner.keep`). When that has ended, `moveUp` runs again.
+   * preserves those values in the background (`BulkScanner.keep`), and then runs `moveUp` again.
    *
    * If preserving fails for lack of space, the entries are dropped anyway. That is safe, because a snapshot counts as
    * verified only after a quorum of scribes has preserved the out-of-line values up to that snapshot.
@@ -270,8 +267,8 @@ export class LogStart {
   }
 
   /**
-   * Resizes the reserve for the next snapshot. While the reserve cannot grow enough, the journal's headroom is raised
-   * to two segments. Commands must leave the headroom free, so on a nearly full disk they wait.
+   * Resizes the reserve for the next snapshot. While the disk has no room to grow the reserve, this makes commands
+   * wait: it raises the journal's headroom, which commands must leave free, to two segments.
    */
   #reserve(disk: DiskFacts): void {
     const { log, store, budget, blobs } = this.#parts;

@@ -20,9 +20,10 @@ import type { Retention } from '../../../wire/objects.ts';
 
 /**
  * These two factors limit how long a slow reader can keep the log's start from moving to a snapshot. The reader's hold
- * is ignored once the log after that snapshot has `max(HOLD_FACTOR * retention.bytes, HOLD_SHARE * snapshot.bytes)`
- * bytes. The second term is for a large state. The log then grows by about the state's size between two snapshots,
- * which can be far more than `retention.bytes`.
+ * is ignored once the log after that snapshot has reached both of these sizes:
+ * - `HOLD_FACTOR * retention.bytes`.
+ * - `HOLD_SHARE * snapshot.bytes`. This matters for a large state. Between two snapshots, the log then grows by about
+ *   the state's size, which can be far more than `retention.bytes`.
  */
 const HOLD_FACTOR = 3;
 const HOLD_SHARE = 3 / 4;
@@ -52,7 +53,7 @@ export interface KeptSnapshot {
 export interface Unarchived {
   /** The archive has all entries up to this index. Infinite if there is no archive. */
   readonly archived: Index;
-  /** Maximum bytes of log to keep for the archive. The same number of bytes of dead data blobs may be kept as well. */
+  /** Maximum bytes of log to keep for the archive. The same limit applies separately to dead data blobs. */
   readonly maxUnarchivedBytes: number;
 }
 
@@ -91,8 +92,8 @@ export function nextStart<Kept extends KeptSnapshot>(facts: RetentionFacts<Kept>
     if (isHeld) return logBytes >= Math.max(HOLD_FACTOR * retention.bytes, HOLD_SHARE * bytes);
     return logBytes >= retention.bytes || ageMillis >= retention.millis;
   };
-  // If old entries or the snapshot at the log's start are damaged, move the start past the damage immediately. Waiting
-  // for a repair may be useless: it needs another scribe's copy, and the other scribes may have dropped theirs.
+  // If old entries or the snapshot at the log's start are damaged, move the start past the damage immediately. A repair
+  // may never come, because it needs another scribe's copy, and the other scribes may have dropped their copies.
   const isStartSound = logStart === 0 || snapshots.some(({ index, isWhole }) => isWhole && index === logStart);
   const sound = later.find(({ index }) => !isStartSound || index >= firstDamaged);
   return later.findLast((snapshot) => snapshot === sound || isDue(snapshot)) ?? null;

@@ -5,9 +5,9 @@
  * On the leader, this file appends such orders and reports their outcome. On every worker, it carries out committed
  * skip orders.
  *
- * A worker is *stuck* when it has stopped applying entries just in front of a poison entry (poison-entries.ts). A stuck
- * leader still commits entries, so it can append the skip order. Meanwhile it repeatedly tries to transfer its
- * leadership.
+ * A worker is *stuck* when it has stopped applying entries just before a poison entry (poison-entries.ts). A stuck
+ * leader still commits entries, so it can append the skip order. As long as the leader is stuck, this file also keeps
+ * trying to transfer the leadership to another worker.
  */
 import type { Clock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';

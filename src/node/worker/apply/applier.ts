@@ -19,7 +19,7 @@ import { baseAfter } from './snapshot-base.ts';
 
 /** Maximum size in bytes of the log entries in one `apply` call. A larger batch gets a call of its own. */
 const RUN_BYTES = 512 * 1024;
-/** Maximum number of batches in one `apply` call whose results a caller is waiting for. Results can use much memory. */
+/** In one `apply` call, at most this many batches may have a caller that waits for results. Results can be large. */
 const MAX_WANTED = 2;
 /**
  * Maximum number of unfinished `apply` calls. The same limit applies separately to `read` calls. With two, the thread
@@ -232,8 +232,8 @@ export class Applier {
 
   /** Starts as many runs as are allowed, or begins a requested pause. */
   #pump(): void {
-    // A code upgrade takes two steps: `upgradeCode`, and then a run that applies the upgrade's own entry. Do not pause
-    // between the two, because the state would match no log index. At that point, the queue begins at `#upgradedAt`.
+    // A code upgrade takes two steps: `upgradeCode`, and then a run that applies the upgrade's own entry. Between the
+    // two, the state matches no log index, so no pause may begin. The upgrade's entry is then the first in the queue.
     if (this.#pauses > 0 && this.#queue[0]?.firstIndex !== this.#upgradedAt) {
       if (this.#runs === 0) for (const { resolve } of this.#pausing.splice(0)) resolve();
       return;

@@ -7,9 +7,9 @@ import { assert } from '../../../core/assert.ts';
 import { type Batch, type EntryId, type Index, lastIndex } from '../../../core/types.ts';
 
 /**
- * How many recent data blobs `dataBlobsOpenAfter` knows of. That method serves only to check that a new catalog (the
- * list of the data blobs that are still needed) omits none that was written to after the catalog's index. That index is
- * recent, so older data blobs do not matter.
+ * How many recent data blobs are remembered for `dataBlobsOpenAfter`. The worker uses that method to check a new
+ * catalog, which lists the data blobs that are still needed as of one log index. The catalog must not declare a data
+ * blob dead that received a value after that index. A new catalog's index is recent, so old data blobs do not matter.
  */
 const REMEMBERED_DATA_BLOBS = 64;
 
@@ -51,8 +51,8 @@ export class CommitTally {
     this.bytes += bytes.length;
     if (batch.place === undefined) this.replayBytes += bytes.length;
     if (kind === 'command') this.commandBytes += bytes.length;
-    // Every batch may change the state, except configurations and synthetic batches. Of the synthetic ones, a mark (the
-    // entry at which workers hash their state) does count. So does a no-op, because it closes the open data blob.
+    // Configurations and synthetic batches do not count as a change of the state, except for a mark (the synthetic
+    // entry at which workers hash their state). All other batches count, even a no-op: it closes the open data blob.
     if ((kind !== 'synthetic' && kind !== 'configuration') || batch.note?.kind === 'mark')
       this.lastChange = lastIndex(batch);
     if (kind === 'outOfLineValue' || kind === 'noop') this.#openDataBlob = batch.place?.dataBlob ?? 0;

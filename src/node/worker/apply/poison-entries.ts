@@ -1,9 +1,9 @@
 /**
  * Tracks poison entries: log entries that kill the state machine. If an entry does so repeatedly, the worker stops
- * applying before that entry. The worker can still lead and commit, so an operator can order all workers to skip the
- * entry (R33).
+ * applying just before that entry, and is then "stuck". It can still lead and commit, so an operator can order all
+ * workers to skip the entry (R33).
  *
- * This file also tracks two other reasons to stop before an entry:
+ * A worker also stops before an entry in two other cases:
  *
  * - The entry holds the leader's state hash, and the worker's own hash differs. The worker's state has then "diverged".
  * - The entry is a code upgrade whose code the worker does not have.
@@ -26,8 +26,8 @@ export class PoisonEntries {
   /** Maps the index of each skipped entry to the index of the entry that ordered the skip. */
   readonly #skippedBy = new Map<Index, Index>();
   /**
-   * The earliest time, on the monotonic clock, at which a worker whose engine has diverged may again ask the leader for
-   * a snapshot to repair its state.
+   * A worker that runs an engine, such as Redis, repairs a diverged state by asking the leader for a snapshot. This is
+   * the earliest time of the next such request, on the monotonic clock.
    */
   nextRepairAt = Number.NEGATIVE_INFINITY;
 
@@ -72,8 +72,8 @@ export class PoisonEntries {
   }
 
   /**
-   * Returns true if the state hash in the entry `index` must be ignored. That is so if it lies between a skipped entry
-   * and the later entry that ordered the skip. Such a hash describes a state to which the skipped entry was applied.
+   * Returns true if the state hash in the entry `index` must be ignored, because it lies between a skipped entry and
+   * the order to skip that entry. Such a hash describes a state that still includes the skipped entry's effect.
    */
   voidsStateHash(index: Index): boolean {
     for (const [skipped, order] of this.#skippedBy) if (skipped <= index && index < order) return true;
@@ -81,9 +81,10 @@ export class PoisonEntries {
   }
 
   /**
-   * Returns true if restoring the snapshot at `index` may let this stopped worker continue. A snapshot at or after
-   * `stuckAt` always does. If the state has diverged, the cause may be any entry that was applied after the snapshot
-   * `#divergedFrom`. So any snapshot that is newer than that one may help, even if it is before `stuckAt`.
+   * Returns true if restoring the snapshot at `index` may let this stuck worker continue. There are two such cases:
+   * - The snapshot is at or after `stuckAt`, so the worker need not apply that entry.
+   * - The state has diverged, and the snapshot is newer than the one from which the state was built. The newer snapshot
+   *   may cover the entry that caused the divergence.
    */
   isHelpedBy(index: Index): boolean {
     return this.#stuckAt !== null && (this.#stuckAt <= index || (this.#isDiverged && this.#divergedFrom < index));

@@ -16,8 +16,8 @@ import type { RunningWorker } from '../running-worker.ts';
 
 const POLL_MILLIS = 10_000;
 /**
- * A worker also stops if it has diverged, that is, if its state does not match a state hash in the log. It then waits
- * for a newer snapshot too, but polls faster, because it may be the only worker left to serve clients.
+ * Replaces POLL_MILLIS if the worker is stuck because it has diverged: its state does not match a state hash in the
+ * log. Such a worker needs a newer snapshot too. It polls faster, because it may be the only worker left for clients.
  */
 const DIVERGED_POLL_MILLIS = 500;
 
@@ -71,8 +71,8 @@ export class PoisonWatch {
     if (stuckAt === null) return;
     const scribes = await peers.scribes(members.memberAddresses);
     const newest = Math.max(0, ...scribes.map(({ status }) => status.snapshot?.index ?? 0));
-    // If the worker has diverged, the cause may lie before `stuckAt`, so even an earlier snapshot may help. Try each
-    // such snapshot only once, or a snapshot that cannot be restored would make the worker restart forever.
+    // A snapshot from before the entry `stuckAt` may help a diverged worker, because it may cover the cause of the
+    // divergence. Try each such snapshot only once: if it cannot be restored, the worker would restart forever.
     // `options.needs` is the index of the snapshot that the last restart asked for.
     const hasTried = newest < stuckAt && newest === options.needs;
     if (hasTried || !options.poison.isHelpedBy(newest)) return;

@@ -46,9 +46,11 @@ export async function fetchBundle(place: BundlePlace, code: MachineCode): Promis
 }
 
 /**
- * Stores the bundle, and resolves when a quorum of scribes has it. With TLS, this worker signs the bundle, unless the
- * scribes already have a copy that was validly signed with a certificate from the same issuer as this worker's. Rejects
- * with TOO_LARGE, or with a scribe's error such as NO_SPACE or UNREACHABLE.
+ * Stores the bundle, and resolves when a quorum of scribes has it. Rejects with TOO_LARGE, or with a scribe's error
+ * such as NO_SPACE or UNREACHABLE.
+ *
+ * With TLS, this worker signs the bundle, or reuses a validly signed copy from the scribes. A copy is reused only if
+ * its signer's certificate has the same issuer as this worker's certificate.
  */
 export async function storeBundle(place: BundlePlace, configuration: Configuration, bundle: Bundle): Promise<void> {
   const { access, scribes, signal } = place;

@@ -9,8 +9,8 @@
  * An automatic deploy upgrades only to code that has passed a dry run on a copy of the state (dry-run.ts).
  *
  * An operator's upgrade does not restart the workers, so an automatic deploy would bring back the code that they were
- * started with. To prevent this, the operator's code upgrade has a list, `overrides`, of the code that it replaces.
- * Code in that list is not deployed automatically.
+ * started with. To prevent this, the operator's code upgrade lists the replaced code in its field `overrides`. Code in
+ * that list is not deployed automatically.
  */
 
 import { FAILING_JOB } from '../../../base/alarms/kinds.ts';
@@ -69,8 +69,7 @@ export class Deploys {
   /** Number of polls in a row in which all workers wanted the same new code. */
   #agreeing = 0;
   /**
-   * The key of the code that was last stored on the scribes, or null if the code must be stored again. Besides the
-   * code's hash, a key holds the term and the index of the configuration (see `#keyOf`).
+   * The key (see `#keyOf`) of the code that was last stored on the scribes, or null if the code must be stored again.
    */
   #stored: string | null = null;
   /** The earliest time for the next attempt to store the running code, on the monotonic clock. */
@@ -98,7 +97,7 @@ export class Deploys {
     this.#unwatch?.();
   }
 
-  /** True while new commands must wait, because new code is being tested on the state at the very end of the log. */
+  /** True while new commands must wait, so that new code can be tested on the state after the log's last entry. */
   get holdsWrites(): boolean {
     return this.#holds > 0;
   }
@@ -127,8 +126,10 @@ export class Deploys {
 
   /**
    * Carries out one step of an operator's deploy.
-   * @param step - `try` is the dry run, and `order` appends the code upgrade. `replay` appends a code upgrade after
-   *   which the workers rebuild their state by replaying the log with the new code.
+   * @param step - One of:
+   *   - `try`: runs the dry run.
+   *   - `order`: appends the code upgrade.
+   *   - `replay`: appends a code upgrade that makes the workers replay the log with the new code.
    * @param condition - For `order`: a query that the new code must answer without an error on the newest state.
    */
   async upgradeCode(
@@ -145,8 +146,8 @@ export class Deploys {
     const overrides = named.filter((entry, at) => named.findIndex((other) => isSameCode(other, entry)) === at);
     const to = { file, hash, overrides: overrides.slice(0, MAX_OVERRIDES) };
     if (step === 'replay') return await this.#replay(to);
-    // A snapshot of the running code must have been verified before the upgrade. The step `try` does that only on a
-    // leader, and this worker may not have been the leader then.
+    // A snapshot of the running code must be verified before the upgrade. The step `try` has done so only if this
+    // worker was already the leader then.
     if (this.#verified !== this.#keyOf(code)) await this.#verify(to).catch(notOrdered);
     await this.#store(to);
     await this.#order(to, condition);
@@ -159,10 +160,9 @@ export class Deploys {
   }
 
   /**
-   * The code that this worker was started with (its own code), if that code should be deployed; otherwise null.
-   * - If the cluster runs other code, the own code is wanted, unless `overrides` shows that an operator replaced it.
-   * - If the cluster already runs the own code, it is wanted only if the logged code still has `overrides`. Deploying
-   *   the same code again clears that list.
+   * Returns this worker's own code (the code that it was started with) if it should be deployed, and otherwise null.
+   * - If the cluster runs other code, the own code should be deployed, unless it is listed in `overrides`.
+   * - If the cluster already runs the own code, it should be deployed again only to clear a remaining `overrides` list.
    */
   get #wanted(): MachineCode | null {
     const logged = this.#worker.host.loggedCode;
@@ -234,8 +234,8 @@ export class Deploys {
   }
 
   /**
-   * Takes a snapshot with the running code, and verifies it. The code `to` will start from such a snapshot, so any
-   * state that the snapshot leaves out would be lost in the upgrade.
+   * Takes a snapshot with the running code, and verifies it. The new code, `to`, will start from such a snapshot, so
+   * any state that the snapshot leaves out would be lost in the upgrade.
    */
   async #verify(to: MachineCode): Promise<void> {
     const key = this.#keyOf(this.#worker.host.code);
@@ -244,9 +244,9 @@ export class Deploys {
   }
 
   /**
-   * Deploys the code `to` without a snapshot of the running code. A copy of the state machine replays the log with
-   * `to`. The code upgrade is appended only if the copy gives the same results as the live state, up to the last entry.
-   * All workers then rebuild their state with `to`.
+   * Deploys the new code, `to`, without a snapshot of the running code. First, a copy of the state machine replays the
+   * log with the new code. The code upgrade is appended only if the copy gives the same results as the live state, up
+   * to the last entry. All workers then rebuild their state with the new code.
    */
   async #replay(to: MachineCode): Promise<void> {
     const { driver, host } = this.#worker;
@@ -308,10 +308,10 @@ export class Deploys {
   }
 
   /**
-   * Appends the upgrade to the code `to`, after a last test in which the new code answers one query on a copy of the
-   * newest state. That query is `condition` if given. Otherwise it is the `dryRunQuery`, which checks that the code can
-   * work with the state. It comes from the framework that the code is written for, such as that of typed machines. If
-   * neither query exists, the test is skipped.
+   * Tests the new code, `to`, one last time, and then appends its code upgrade. In the test, the new code must answer
+   * one query on a copy of the newest state. Without a query, the test is skipped.
+   * @param condition - The query. The default is the `dryRunQuery` of the new code's runtime, such as that of typed
+   *   machines. That query throws if the code cannot work with the state.
    */
   async #order(to: MachineCode, condition?: Uint8Array): Promise<void> {
     const { host } = this.#worker;

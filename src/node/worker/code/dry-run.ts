@@ -44,7 +44,7 @@ export async function verifyOldCode(snapshots: Snapshots, to: MachineCode): Prom
 /**
  * Dry-runs the new code `to` on a copy of the state. Rejects unless the new code:
  * - restores the old code's snapshot,
- * - has each of `services` in its `requiredServices`,
+ * - still requires each of `services`, which are the services that store data blobs,
  * - behaves the same after it has restored a snapshot of its own, and
  * - applies the most recent commands without crashing.
  *
@@ -61,9 +61,11 @@ export async function tryCode(
 ): Promise<void> {
   const runtime = await commonRuntime(worker.host.asThread(), to);
   const recent = runtime === null ? null : await RecentCommands.read(worker);
-  // Runs the dry run once, on a new copy. Resolves with false if a probe or one of `queries` has killed the copy.
-  // `queries` must get the same answers before and after the new code restores its own snapshot. `prober` is the
-  // runtime that supplies the probes, or null for no probes.
+  /**
+   * Performs the dry run once, on a new copy. Resolves with false if a probe or one of `queries` has killed the copy.
+   * @param queries Must get the same answers before and after the new code restores its own snapshot.
+   * @param prober The runtime that supplies the probes, or null for no probes.
+   */
   const attempt = (queries: readonly Uint8Array[], prober: MachineRuntime | null): Promise<boolean> =>
     snapshots.withCopy(async (copy) => {
       const { host } = copy;
@@ -85,8 +87,8 @@ export async function tryCode(
         return true;
       });
     });
-  // Clients may never send the empty query or the probes, so a query that kills the copy does not fail the deploy. The
-  // dry run is then repeated without `queries`. If that copy dies too, it is repeated without the probes as well.
+  // A query or a probe that kills the copy does not fail the deploy, because clients may never send it. Instead, repeat
+  // the dry run without `queries`. If the copy dies again, repeat the dry run without the probes as well.
   const queries = [...worker.driver.live.recentQueries, EMPTY_QUERY];
   const isTried = (await attempt(queries, runtime).catch(blameOldCode(to))) || (await attempt([], runtime));
   if (!isTried) await attempt([], null);
@@ -143,8 +145,8 @@ export type HoldWrites = (follow: () => Promise<Index>) => Promise<void>;
 
 /**
  * Tests the code `to` on the state after the last entry of the log. A copy of that state is upgraded to `to`, and must
- * then answer `query`. Rejects if either step fails. The copy catches up once before `holdWrites` pauses the writes, so
- * that the pause is short.
+ * then answer `query`. Rejects if either step fails. `holdWrites` pauses the writes while the copy catches up with the
+ * log. To keep that pause short, the copy does most of its catching up beforehand.
  */
 export function tryOnLastState(
   worker: RunningWorker,
@@ -193,8 +195,9 @@ async function checkFit(host: MachineHost, to: MachineCode): Promise<void> {
 }
 
 /**
- * Tests the code `to` for a deploy that takes no snapshot of the running code `from`. A copy replays the log since the
- * last snapshot with `to`. Rejects unless the copy then has the same state hash as the live state.
+ * Tests the code `to` for a deploy in which `to` rebuilds the state from the log, instead of receiving it from the
+ * running code `from`. A copy runs `to`, and replays the log since the last snapshot. Rejects unless the copy then has
+ * the same state hash as the live state.
  *
  * @param use Called after a successful test, while the copy still exists. It gets a function `compare`, which repeats
  * the test for the entries that were committed in the meantime. `compare` rejects if the state hashes differ, and

@@ -54,8 +54,8 @@ export class RecentCommands {
   }
 
   /**
-   * Looks for a recent call that succeeded with the running code, but throws with the new code `to`. Returns that
-   * call's error, or null if there is no such call.
+   * Looks for a recent call that succeeds with the running code, but throws with the new code, which is given as `to`.
+   * Returns that call's error, or null if there is no such call.
    */
   async findFailure(snapshots: Snapshots, runtime: MachineRuntime, to: MachineCode): Promise<string | null> {
     // Only the batches after the last change of code were applied by the running code.
@@ -64,9 +64,9 @@ export class RecentCommands {
     );
     const answered = this.#batches.slice(deploy + 1);
     const first = answered[0]?.firstIndex ?? 0;
-    // The earlier state is rebuilt from `start`. First try the newest snapshot before these batches, because all of
-    // them can then be tested. If there is no such snapshot, `start` is undefined, and the log is replayed from its
-    // beginning. If the first try fails, try the later snapshots, oldest first.
+    // Choose the snapshot `start` from which to rebuild the earlier state. The best is the newest snapshot before
+    // `answered`, or the beginning of the log (undefined) if there is none: all these batches can then be tested.
+    // If that fails, try the later snapshots, oldest first. With those, only the batches after the snapshot are tested.
     const later = this.#starts.filter(({ id }) => id.index >= first).reverse();
     for (const start of [this.#starts.find(({ id }) => id.index < first), ...later]) {
       const batches = answered.filter(({ firstIndex }) => firstIndex > (start?.id.index ?? 0));
@@ -125,9 +125,9 @@ export class RecentCommands {
 }
 
 /**
- * Finds the first call whose outcome under the new code (`found`) differs from that under the running code (`old`).
- * Returns that call's error under the new code, or null if it did not throw or no outcome differs. Later calls are
- * ignored, because after a different answer the clients might have sent different calls.
+ * Compares the calls' outcomes under the running code (`old`) and under the new code (`found`). If the first call that
+ * differs throws under the new code, returns its error. Otherwise returns null. Later calls are ignored, because
+ * clients that had got a different answer might have sent different calls.
  */
 function firstNewFailure(old: readonly DryRunOutcome[], found: readonly DryRunOutcome[]): string | null {
   const position = old.findIndex(({ checksum }, at) => checksum !== found[at]?.checksum);

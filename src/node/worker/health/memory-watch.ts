@@ -1,7 +1,7 @@
 /**
  * Reacts when a worker's state machine reports that its memory is full. Commands may have deleted data since that
- * report, so the watch forces a garbage collection and measures again. If the memory is still full and this worker is
- * the leader, the watch transfers leadership to a worker with enough free memory.
+ * report, so the watch makes a measurement: it forces a garbage collection, and then reads the memory use again. If the
+ * memory is still full and this worker is the leader, the watch transfers leadership to a worker with enough memory.
  */
 
 import type { Alarms } from '../../../base/alarms/alarms.ts';
@@ -21,7 +21,7 @@ const POLL_MILLIS = 1000;
  * measurement of 200 ms, the pause is 2 s.
  */
 const PAUSES_BETWEEN = 10;
-/** Replaces PAUSES_BETWEEN if no entry was applied since the last measurement, because memory is rarely freed then. */
+/** Used instead of PAUSES_BETWEEN if no entry was applied since the last measurement. Memory is rarely freed then. */
 const IDLE_PAUSES_BETWEEN = 100;
 /** Leadership goes only to a worker whose state needs less than this fraction of that worker's memory limit. */
 const HEADROOM = 1 / 2;

@@ -1,6 +1,7 @@
 /**
- * Decides whether a worker is ready for clients, for readiness probes and the status. A worker is ready if the cluster
- * is available, commits make progress, and the worker keeps up with them. Polls twice a second, and also logs outages.
+ * Decides whether a worker is ready for clients. Readiness probes and the worker's status report the result. A worker
+ * is ready if the cluster is available, commits make progress, and the worker keeps up with them. This file polls the
+ * worker twice a second, and also logs the outages that it sees.
  */
 
 import { type Clock, systemClock } from '../../../base/clock.ts';
@@ -43,7 +44,7 @@ export class Readiness {
     this.#cancel();
   }
 
-  /** The commit index as it was up to two seconds ago, which healthy servers have reached by now. Null if unknown. */
+  /** The commit index of up to two seconds ago. Healthy servers should have reached it by now. Null if unknown. */
   get settledIndex(): number | null {
     return this.#seen[0]?.commit ?? null;
   }
@@ -105,8 +106,8 @@ class OutageLog {
   }
 
   #checkScribes({ scribes }: ClusterView, now: number, isEarly: boolean): void {
-    // Rebuild `#scribes`, whose members are the only scribes that are reported. This drops a scribe that was removed
-    // from the cluster. During startup it also leaves out a scribe that was never reached, which may still be starting.
+    // Only the scribes in `#scribes` are logged. Rebuild that map without the scribes that were removed from the
+    // cluster. During startup, also leave out a scribe that was never reached, because it may still be starting.
     const expected = scribes.filter(
       ({ storageUuid, isReached }) => isReached || !isEarly || this.#scribes.has(storageUuid),
     );

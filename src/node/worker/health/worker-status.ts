@@ -42,8 +42,8 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
     ...services,
     alarms: allAlarms(options),
     memory: current?.host.memory ?? null,
-    // `digests` are state hashes, with which tools compare the workers. Report none until the log records which state
-    // machine it is for. Until then, workers may run different code, and their states need not match.
+    // `digests` are state hashes, with which tools compare the workers. Report none until the log names its state
+    // machine (`isNamed`). Before that, workers may run different code, and their states need not match.
     digests: current?.host.isNamed === true ? current.host.digests : [],
     sessions: current?.host.sessions ?? 0,
     snapshots: current?.jobs?.snapshots.status ?? { lastError: null, failures: 0, logBytes: null },

@@ -1,6 +1,7 @@
 /**
- * Moves the leadership into the preferred zone (the option `leaderZone`). Runs on workers outside that zone. While such
- * a worker leads, it polls the other workers. `LeaderZone` in the core decides when to transfer, and to which worker.
+ * Moves the leadership into the preferred zone (the option `leaderZone`). This job runs only on workers outside that
+ * zone. While such a worker leads, it polls the statuses of the other workers. From these, the core's `LeaderZone`
+ * decides when to transfer the leadership, and to which worker.
  */
 
 import { periodicJob } from '../../../base/alarms/periodic-job.ts';

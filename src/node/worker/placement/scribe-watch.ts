@@ -1,8 +1,9 @@
 /**
- * Replaces a dead scribe with a spare. While this worker leads, `ScribeWatch` polls the scribes and spares. It passes
- * what it sees to the core's `Replacement`, which decides whether a membership change is needed, and then requests that
- * change. Whether or not the worker leads, `ScribeWatch` also remembers the zone of each scribe, because a dead scribe
- * can no longer be asked for its zone.
+ * Replaces a dead scribe with a spare. While this worker leads, `ScribeWatch` polls the scribes and spares, and passes
+ * what it sees to the core's `Replacement`. If `Replacement` decides on a membership change, `ScribeWatch` requests it.
+ *
+ * Whether or not the worker leads, `ScribeWatch` also remembers the zone of each scribe, because a dead scribe can no
+ * longer be asked for its zone.
  */
 
 import { periodicJob } from '../../../base/alarms/periodic-job.ts';

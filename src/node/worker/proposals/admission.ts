@@ -1,7 +1,7 @@
 /**
- * Backpressure on the leader. New commands must wait while a service asks for that, or while disk space is short.
- * `Admission` holds such proposals back, and later passes them on in arrival order. A held proposal is not in the log,
- * so if it times out, it was certainly not executed.
+ * Backpressure on the leader. New commands must wait while disk space is short, or while the `admit` hook of a service
+ * says so. `Admission` holds such proposals back, and later passes them on in arrival order. A held proposal is not in
+ * the log, so if it times out, it was certainly not executed.
  */
 import type { Clock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -79,7 +79,7 @@ export class Admission {
   }
 
   /**
-   * Schedules a call of `resume`. A service may request a resume from within `admit` or during a step of the driver,
+   * Schedules a call of `resume`. A service may call this method from its `admit` hook or during a step of the driver,
    * where resuming immediately is unsafe.
    */
   resumeSoon(): void {

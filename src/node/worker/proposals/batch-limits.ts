@@ -15,11 +15,11 @@ export interface BatchLimits {
   /**
    * Maximum number of batches that a leader has sent and that are not yet committed: 1 to 64.
    *
-   * Once 8 batches are in flight, a further batch is sent only when it has grown to `maxBatchBytes` (128 KiB if that
-   * option is not set). This keeps a slow disk busy, without sending needlessly small batches to a fast disk.
-   *
-   * If `maxBatchBytes` is not set, a heavy load can raise the size limit of batches to 1 MiB. A batch that is not full
-   * then waits until no batch is in flight.
+   * Below this limit, two rules hold back a batch that could still grow:
+   * - While 8 or more batches are in flight, the batch waits until it reaches `maxBatchBytes`, or 128 KiB if that
+   *   option is not set. This keeps a slow disk busy, without sending needlessly small batches to a fast disk.
+   * - If `maxBatchBytes` is not set and a heavy load has raised its default to 1 MiB, the batch waits until it is full
+   *   or no batch is in flight.
    * @defaultValue 32 batches
    */
   readonly maxBatchesInFlight?: number | undefined;
@@ -30,8 +30,8 @@ export const BATCHES_IN_FLIGHT = { min: 1, max: 64, default: 32 };
 const MAX_QUEUED_BYTES = 64 * 1024 * 1024;
 
 /**
- * Returns how many batches can be processed in parallel. With enough processors there are three: one on the leader, one
- * on the scribes and one in the state machine.
+ * Returns how many batches can be processed in parallel. With enough processors, three batches can: one on the leader,
+ * one on the scribes and one in the state machine.
  */
 const stagesOn = (processors: number): number => (processors >= 3 ? 3 : 2);
 

@@ -12,8 +12,8 @@ import { assert } from '../../../core/assert.ts';
 import type { Index } from '../../../core/types.ts';
 
 /**
- * The most memory that the pool keeps unused. It equals the size of the core's window, because the window fills while a
- * follower stalls, and then releases all its buffers together.
+ * The most memory that the pool keeps unused. It equals the size of the core's window. The window fills while a
+ * follower stalls, and when the stall ends, all the window's buffers return to the pool together.
  */
 const MAX_IDLE_BYTES = 32 * 1024 * 1024;
 /**
@@ -27,8 +27,8 @@ const MIN_WAITING_BYTES = 4096;
 /** The buffer of one batch. */
 export interface BatchBuffer {
   /**
-   * Gives the batch a new buffer of at least `bytes` bytes, and returns it. Any previous buffer goes back to the pool,
-   * so copy its content before any batch calls `allocate` again.
+   * Gives the batch a new buffer of at least `bytes` bytes, and returns it. The batch's old buffer goes back to the
+   * pool, so copy what you need from the old buffer before any batch calls `allocate` again.
    */
   allocate(bytes: number): Buffer;
   /** Records that the batch, whose last index is `last`, is applied. */
@@ -39,8 +39,8 @@ export class BatchMemory {
   readonly #pool = new BufferPool(MAX_IDLE_BYTES);
   readonly #isAllSent: () => boolean;
   /**
-   * Buffers of applied batches that the core or a link may still read, oldest first. Each batch remembers which array
-   * was here when it was created. If `linkEnded` has replaced the array since, the batch does not add its buffer.
+   * Buffers of applied batches that the core or a link may still read, oldest first. `linkEnded` replaces this array.
+   * A batch adds its buffer only if the array is still the same as when the batch was created.
    */
   #waiting: { readonly last: Index; readonly buffer: Buffer }[] = [];
   #waitingBytes = 0;
@@ -73,7 +73,7 @@ export class BatchMemory {
     };
   }
 
-  /** Returns to the pool the buffers of batches up to the index `base`, which the core has dropped from its log. */
+  /** Returns buffers to the pool after the core has dropped the batches up to the index `base` from its window. */
   reclaim(base: Index): void {
     const waiting = this.#waiting;
     if (waiting.length === 0 || waiting[0]!.last > base || !this.#isAllSent()) return;

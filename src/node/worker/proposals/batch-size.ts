@@ -16,9 +16,9 @@ export interface BatchSizes {
   /** Size in bytes up to which a batch may grow under a heavy load. A larger proposal gets a batch of its own. */
   readonly maxBatchBytes: number;
   /**
-   * The number of batches that can be processed at once: at best one on the leader, one on the scribes and one in the
-   * state machine. So that every stage has work, a batch grows only to its share of all unanswered proposals. With 3
-   * stages and 300 KiB of such proposals, that share is 100 KiB.
+   * The number of stages that can each process a batch at the same time. There are at most three: the leader, the
+   * scribes and the state machine. To give every stage work, a batch grows only to the size of all unanswered proposals
+   * divided by `stages`. With 3 stages and 300 KiB of such proposals, that is 100 KiB.
    */
   readonly stages: number;
 }

@@ -1,7 +1,8 @@
 /**
- * Collects and checks the pieces in which a client sends an out-of-line value; there is one receiver for each link. The
- * number of pieces in memory is limited across all links. If the limit is exceeded, one unfinished value is dropped,
- * and its proposal fails with OVERLOADED. A value that consists of a single piece is not copied.
+ * Collects and checks the pieces of an out-of-line value that a client sends. Each link has its own receiver.
+ *
+ * The number of pieces in memory is limited across all links. If the limit is exceeded, one unfinished value is
+ * dropped, and its proposal fails with OVERLOADED.
  */
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';

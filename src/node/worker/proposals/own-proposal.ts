@@ -1,6 +1,6 @@
 /**
- * A proposal from a program that calls a worker in its own process, rather than over a link. If the proposal is refused
- * and retried, the same object is used again.
+ * A proposal that reaches a worker by a direct call from the same process, rather than over a link. If the proposal is
+ * refused and retried, the same object is used again.
  */
 
 import type { OutOfLineValue } from '../../../wire/batch/bulk.ts';

@@ -144,7 +144,7 @@ export class Proposals {
    */
   #forming: Forming[] = [];
   #queuedBytes = 0;
-  /** Size of the newest proposal. `waiting` counts a batch as full if another proposal of this size would not fit. */
+  /** Size of the newest proposal. A batch counts as full if another proposal of this size would not fit into it. */
   #lastBytes = 0;
   /** Size of the last batch. The buffer of the next batch starts with this size, so that it seldom has to grow. */
   #typicalBytes = 0;
@@ -320,8 +320,8 @@ export class Proposals {
 
   /**
    * Handles the loss of leadership. The next leader's first entry closes the open data blob, and no later command may
-   * refer to that blob. So if the oldest forming batch has already logged values into the blob, it can never be
-   * appended. In that case, all queued proposals are refused.
+   * refer to that blob. So the oldest forming batch can never be appended if pieces of its out-of-line values are
+   * already in the log. In that case, all queued proposals are refused.
    */
   resign(error: () => ScriptoriumError): void {
     this.#dataBlob.close();
@@ -369,8 +369,8 @@ export class Proposals {
     const last = lastIndex(batch);
     let found: InFlight | null = null;
     const decide = (entry: InFlight): boolean => {
-      // Keep a pending batch that lies after `batch`, because it can still be committed. That is not so if its term is
-      // lower than that of `batch`, since terms never decrease along a log.
+      // Keep a pending batch that can still be committed. It must lie after `batch`, and its term must be at least that
+      // of `batch`, since terms never decrease along a log.
       if (entry.batch.firstIndex > last && entry.batch.term >= batch.term) return true;
       if (isSame(entry.batch, batch)) found = entry;
       else this.#outcomes.failAll(entry.proposals, superseded(entry.batch.firstIndex));
@@ -434,9 +434,9 @@ export class Proposals {
   }
 
   /**
-   * Called when this worker becomes the leader. Proposals whose callers gave up during the election must stay out of
-   * the log, but a single proposal cannot be cut out of its batch. So if there is such a proposal, all queued proposals
-   * are refused, and the callers that are still waiting propose again.
+   * Called when this worker becomes the leader. If a caller has given up during the election, its proposal must stay
+   * out of the log. But one proposal cannot be cut out of its batch. So in that case all queued proposals are refused,
+   * and the callers that are still waiting propose again.
    */
   dropWithdrawn(error: () => ScriptoriumError): void {
     const hasWithdrawn = this.#forming.some(({ proposals }) => proposals.some(({ isWithdrawn }) => isWithdrawn));

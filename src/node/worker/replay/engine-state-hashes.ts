@@ -1,6 +1,6 @@
 /**
  * Logs and verifies the state hashes of an engine, such as Redis. "Server" here means the engine's server. A worker has
- * "diverged" if its server's state does not match a logged hash. `ReplayGuard` then reacts as for a state machine.
+ * "diverged" if its server's state does not match a logged hash. `ReplayGuard` then restarts that worker.
  *
  * A state machine hashes its whole state at one index of the log. An engine cannot do that: the leader's server
  * executes commands before they are logged, and its state may be too large to hash in one step. So the server hashes
@@ -50,8 +50,8 @@ export class EngineStateHashes implements DriverObserver {
   #appendedTerm: Term | null = null;
   #cancelPause: () => void = () => {};
   /**
-   * Periodically tries to transfer the leadership of a diverged worker (`#passLeadOn`). Null unless the worker diverged
-   * before this object was created. That suffices, because a worker that diverges restarts and creates a new object.
+   * The periodic job that runs `#passLeadOn`, or null if the worker has not diverged. The constructor can decide this
+   * once, because a worker that diverges restarts, and then creates a new `EngineStateHashes`.
    */
   readonly #transfers: PeriodicTask | null;
   #failedTransfers = 0;
@@ -163,9 +163,9 @@ export class EngineStateHashes implements DriverObserver {
    * Recovers a leader that has halted because its state differs from a logged state hash. A diverged worker is normally
    * repaired from the leader's snapshot, so this leader first tries to hand leadership to a worker that has not halted.
    *
-   * If that fails, no worker is known to have the state that was hashed. The log still has every committed change. So
-   * the leader orders all workers to skip the entry with the state hash, and the cluster continues with the state that
-   * results from replaying the log.
+   * If the handover fails, no worker is known to have the state that was hashed. But the log still has every committed
+   * change. So the leader orders all workers to skip the entry with the state hash, and the cluster continues with the
+   * state that results from replaying the log.
    */
   async #passLeadOn(): Promise<void> {
     const { driver, peers, learners, adminCommands, options } = this.#worker;

@@ -1,8 +1,8 @@
 /**
  * Helpers for a cluster whose workers run different major versions of Node.js. Each version has a different V8, which
- * may compute different numbers from the same code. Replaying the log on another version could then contradict the
- * results that clients have received. So a worker avoids replaying commands that a leader has answered on another
- * version. It starts from a snapshot that was taken on that leader's version instead.
+ * may compute different numbers from the same code. A worker whose version differs from the leader's could thus replay
+ * a command and contradict the result that a client has received. To avoid the replay, such a worker starts from a
+ * snapshot that was taken on the leader's version.
  */
 import { systemClock } from '../../../base/clock.ts';
 import { Peers } from '../../../net/rpc/peers.ts';
@@ -31,8 +31,8 @@ export const computesAlike = (host: StateHost, other: WorkerStatus): boolean =>
 
 /**
  * Asks the worker at `address` for a snapshot. Rejects if the snapshot fails, takes too long, or `signal` is aborted.
- * @param queries Queries with which to verify the snapshot. If they are given, even as an empty list, that worker takes
- * a snapshot of its own state. Otherwise it may delegate the snapshot to another worker.
+ * @param queries Queries with which to verify the snapshot. If they are given, even as an empty list, the asked worker
+ * must take the snapshot itself. Otherwise it may delegate the snapshot to another worker.
  */
 export async function askForSnapshot(
   address: string,
@@ -66,7 +66,7 @@ export async function askOtherVersionForSnapshot(
   try {
     const [leader] = await peers.workers([address]);
     if (leader === undefined || nodeMajorOf(leader.status) === NODE_MAJOR) return;
-    // Replaying is safe if the last commands were answered on this worker's version, before this leader took over.
+    // The last commands may have been answered by an earlier leader. If it ran this worker's version, replay is safe.
     if (leader.status.answeringNodeMajor === NODE_MAJOR) return;
     // Do not ask a leader whose automatic snapshots are turned off, which a null `logBytes` indicates.
     if (leader.status.snapshots.logBytes === null) return;

@@ -6,16 +6,19 @@
  *
  * `StateHashWriter` and `EngineStateHashes` write the state hashes, and this file acts on them. If the hashes differ,
  * the worker stops applying just before the entry that holds the leader's hash. It raises an alarm, and takes no
- * snapshots of its state. It continues when there is a snapshot newer than the one from which it started, or when an
- * operator orders that entry to be skipped. `options.poison` remembers the divergence while the state machine restarts.
+ * snapshots of its state. The worker continues in one of two ways:
+ * - It restores a snapshot that is newer than the one from which it started.
+ * - An operator orders all workers to skip the entry with the leader's hash.
+ *
+ * `options.poison` remembers the divergence while the state machine restarts.
  *
  * This file uses four terms:
- * - Entries are "verified" when the state hash at a later mark has matched. Every state hash has a checksum of the
- *   commands' results. That is weak evidence, because two different states can give the same results.
+ * - Entries are "verified" when the state hash at a later mark has matched. This may be weak evidence: some state
+ *   hashes have only a checksum of the commands' results, and two different states can give the same results.
  * - Entries are "confirmed" when a digest of the whole state has matched too. A state hash has such a digest only if
  *   the state machine provides `digest`.
  * - A version of Node.js has "answered" a command if clients got the result from a leader on that version. Each mark
- *   records the leader's major version, which holds for the commands after the mark.
+ *   records the major version of Node.js that answers the commands after the mark.
  * - A command is "foreign" if it was answered by a version other than this worker's. It may have led to a different
  *   state here, so the worker takes no snapshot while any foreign command is unconfirmed.
  */
@@ -35,7 +38,7 @@ import { askForSnapshot, askOtherVersionForSnapshot, NODE_MAJOR, runsUserCode } 
  * doubles, within these bounds.
  */
 const ASK_MILLIS = { min: 5000, max: 300_000 };
-/** The shortest delay before a worker with a diverged engine asks the leader for a snapshot. */
+/** A new snapshot repairs a diverged engine. This is the shortest delay before the worker asks the leader for one. */
 const REPAIR_MILLIS = 500;
 /**
  * If an engine diverges repeatedly, the leader spends at most this fraction of its time on snapshots that repair it.
@@ -54,7 +57,8 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
   #foreignAt: Index = 0;
   /**
    * The index from which foreign entries are unconfirmed, or null if none are. A matching digest confirms the entries
-   * up to its mark. A mark from a leader on this worker's own version of Node.js resets this field to null.
+   * up to the mark at which it was computed. The field is also reset to null at any mark from a leader that runs the
+   * same version of Node.js as this worker.
    */
   #unconfirmedFrom: Index | null = null;
   /** Index of the snapshot from which this state was restored; 0 if there was none. */
@@ -63,7 +67,7 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
   verifiedThrough: Index;
   /** This worker's own state hash at the last mark; null before the first mark. */
   marked: StateHash | null = null;
-  /** Hashes that the state machine has computed at marks which `verify` has not reached yet. */
+  /** State hashes that the state machine has already computed, for marks that `verify` has not reached yet. */
   #made: StateHash[] = [];
   #cancelAsking: (() => void) | null = null;
 
@@ -186,7 +190,7 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
     // Skip the comparison if this worker has no hash for that mark, as when it started from a later snapshot.
     if (this.marked?.index !== logged.index || options.poison.voidsStateHash(entry)) return;
     // After `upgrade-code --replay`, the new code "stands in" for the old code: it also applies the entries from before
-    // the upgrade. For those entries it must give the same results, but its digest may differ and is not compared.
+    // the upgrade. It must give the same results for those entries. Its digest may differ, so ignore the digest.
     const isStandIn = host.asThread().library.standIns.some(({ index }) => logged.index < index);
     const difference = differenceOf(logged, isStandIn ? { ...this.marked, digest: logged.digest } : this.marked);
     if (difference === null) {

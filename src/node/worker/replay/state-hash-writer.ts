@@ -1,8 +1,11 @@
 /**
- * Logs the leader's state hashes, against which `ReplayGuard` checks every worker's state. This takes two entries, so
- * that no write has to wait while a hash is computed. The first is a mark, at which every worker hashes its state. When
- * the leader has applied the mark, it logs its own hash in the second. A hash is logged only after the state has
- * changed or a worker has joined, so the log of an idle cluster stops growing.
+ * Logs the leader's state hashes, against which `ReplayGuard` checks every worker's state. Each hash takes two log
+ * entries, so that no write has to wait while the hash is computed:
+ * 1. The leader logs a mark. Every worker hashes its state when it applies the mark.
+ * 2. When the leader has applied the mark, it logs the hash that it got there.
+ *
+ * A hash is logged only after the state has changed or a worker has joined, so the log of an idle cluster stops
+ * growing.
  *
  * This file also handles a change of leader between workers on different major versions of Node.js. The two may compute
  * different results from the same log, but the state that clients have seen must survive the change:
@@ -29,8 +32,8 @@ const STATE_HASH_MILLIS = 1000;
 /** Time that a new leader waits for the other workers to connect to it. */
 const FOLLOWERS_MILLIS = 500;
 /**
- * How long a new leader keeps offering leadership to a worker on its predecessor's version of Node.js. One offer may
- * not be enough, because that worker may still be catching up.
+ * A new leader whose predecessor ran another version of Node.js offers leadership to a worker on that version, for at
+ * most this long. One offer may not be enough, because that worker may still be catching up.
  */
 const OFFER_MILLIS = 5000;
 /** Before a transfer of leadership, writes are held back while a state hash is logged, but for at most this long. */
@@ -38,8 +41,8 @@ const TRANSFER_MILLIS = 1000;
 /** Longest time that a stopping leader waits for its final snapshot before it tries to transfer leadership. */
 const STOP_MILLIS = 8000;
 /**
- * If no worker takes over after STOP_MILLIS, the stopping leader waits this much longer for its final snapshot. The sum
- * of both stays below the 30 seconds after which process supervisors commonly kill a process.
+ * If the transfer after STOP_MILLIS fails, the stopping leader waits at most this much longer for its snapshot. The
+ * two waits together stay below the 30 seconds after which process supervisors commonly kill a process.
  */
 const LAST_WORKER_MILLIS = 17_000;
 
@@ -84,7 +87,7 @@ export class StateHashWriter implements DriverObserver {
 
   /**
    * True while new commands must wait. For example, a new leader whose predecessor ran another version of Node.js holds
-   * commands back until it has logged a mark, which records its own version.
+   * commands back until it has logged a mark. Each mark records the leader's version, for the commands that follow.
    */
   get holdsWrites(): boolean {
     return this.#holds > 0 || (this.#guard.followsOtherVersion && this.#leads);
@@ -122,8 +125,8 @@ export class StateHashWriter implements DriverObserver {
   }
 
   /**
-   * Waits a limited time until this leader has logged a mark, which records its version of Node.js, or has given up
-   * leading (see `#takeOver`). Never rejects.
+   * For a new leader whose predecessor ran another version of Node.js: waits until this worker has logged its first
+   * mark, or has given up leading (see `#takeOver`). The wait is limited, and never rejects.
    */
   awaitTakeOver(): Promise<void> {
     return atMost(2 * OFFER_MILLIS, this.#logStateHash());
@@ -131,8 +134,9 @@ export class StateHashWriter implements DriverObserver {
 
   /**
    * Logs a state hash that covers every command that this worker has answered, and then transfers leadership to `to`.
-   * If results may depend on the version of Node.js and `to` runs another one, resolves with false instead. Such a
-   * worker would first need a snapshot of this worker's state, and writes would be held back too long while it is made.
+   *
+   * Resolves with false and does neither if `to` runs another version of Node.js and results may depend on the version.
+   * `to` would then need a snapshot of this worker's state, and making one would hold writes back for too long.
    */
   async transferLeadership(to: Incarnation): Promise<boolean> {
     const isAlike = !this.#guard.dependsOnNodeVersion || (await this.#learnersOn(NODE_MAJOR)).includes(to);
@@ -174,13 +178,12 @@ export class StateHashWriter implements DriverObserver {
   }
 
   /**
-   * Decides whether to log a state hash so that a newly connected worker can check its state. That worker starts from
-   * the newest snapshot. If the snapshot is newer than the last mark and the log is idle, the worker would otherwise
-   * never apply a mark.
+   * Decides whether to log a state hash only so that a newly connected worker can check its state. That worker starts
+   * from the newest snapshot. If the snapshot already covers the last mark, the worker needs a new mark, and on an idle
+   * cluster none would come.
    *
-   * A state hash consists of a checksum of the commands' results and, if the state machine provides `digest`, a digest
-   * of the state. Without a digest, no hash is logged for the new worker. That worker has only restored the checksum
-   * from the snapshot, so the checksum would always match.
+   * This is useful only if the state machine provides `digest`. Otherwise a state hash is just a checksum of the
+   * commands' results. The new worker has restored that checksum from the snapshot, so it would always match.
    */
   async #considerNewcomers(): Promise<void> {
     const { driver, host } = this.#worker;
@@ -251,11 +254,11 @@ export class StateHashWriter implements DriverObserver {
 
   /**
    * Prepares this leader to take over from a leader that ran another version of Node.js. This worker's replay of the
-   * log may have produced a state that differs from the one that clients have seen. Two measures preserve the latter:
+   * log may have produced a different state than clients have seen. To preserve what they have seen:
    *
    * 1. This worker offers leadership to a worker that runs the previous leader's version.
-   * 2. If none takes over, it logs an entry that announces the newest snapshot. A worker restarts from that snapshot if
-   *    it covers entries for which the worker may have computed a different state (replay-guard.ts).
+   * 2. If none takes over, this worker logs an entry that announces the newest snapshot. Any worker that may have
+   *    computed a different state for entries that the snapshot covers then restarts from it (replay-guard.ts).
    *
    * Resolves with false if this worker no longer leads.
    */
@@ -300,7 +303,7 @@ export class StateHashWriter implements DriverObserver {
   async #log(note: ReplayNote): Promise<boolean> {
     const { driver } = this.#worker;
     const mayAppend = (): boolean => driver.core.canPropose && !this.#options.isHeld();
-    // Hold new commands back until the core accepts the note. On a busy leader, they would otherwise always get ahead.
+    // Hold new commands back until the core accepts the note. On a busy leader, they could otherwise starve the note.
     this.#holds++;
     while (!mayAppend() && (await this.#until(mayAppend)));
     this.#holds--;

@@ -28,7 +28,7 @@ export interface Rebuilt {
   readonly copy: Shadow;
   /** The state hash that both the copy and the live state had at the copy's index. */
   readonly stateHash: StateHash;
-  /** The snapshot from which the copy started. Null if there was none, or if no scribe has it without damage. */
+  /** The snapshot from which the copy started. Null if there was none, or if no scribe has the snapshot undamaged. */
   readonly start: Snapshot | null;
 }
 
@@ -64,8 +64,8 @@ export class Copies {
 
   /**
    * Calls `use` with a new, empty state machine, and stops that state machine afterwards.
-   * @param standIn - A code upgrade to test. The copy applies entries with the upgrade's new code where the log assigns
-   * them to its old code.
+   * @param standIn - A code upgrade to test. The copy then uses the upgrade's new code for the entries that the old
+   * code would normally apply.
    */
   async withEmpty<T>(use: (copy: Shadow) => Promise<T>, standIn?: StandIn): Promise<T> {
     assert(!this.#hasCopy, 'there is at most one copy of the state besides the live state');

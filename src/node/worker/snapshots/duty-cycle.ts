@@ -9,7 +9,7 @@ import type { Clock } from '../../../base/clock.ts';
 const REST_SHARE = 4;
 /** Work continues without a rest until it has lasted this long, because timers are too coarse for shorter rests. */
 const MIN_WORK_MILLIS = 2;
-/** The longest rest. Work that lasts long enough for a longer rest has spent most of its time waiting for I/O. */
+/** The longest rest. Work that would earn a longer rest has spent most of its time waiting for I/O, not computing. */
 const LONGEST_REST_MILLIS = 200;
 /** A worker that has served nothing for this long is idle. Rests would then help no client, so there are none. */
 const IDLE_MILLIS = 500;

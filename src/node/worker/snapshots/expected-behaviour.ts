@@ -4,9 +4,9 @@
  * machine that is restored from the snapshot must give the same results.
  *
  * If the state machine has no `digest` method, a state hash covers only the results of commands, not the state itself.
- * Such a hash says little about the snapshot if few commands follow it. The queries make up for that, and so does a
- * "rehearsal": a copy of the original state and the restored state both apply the most recent commands a second time,
- * and must reach the same state hash.
+ * If few commands follow the snapshot, the hashes then say little about it. The queries make up for that, and so does a
+ * "rehearsal": the most recent commands are applied a second time, both to the restored state and to a copy of the
+ * original state. The two must reach the same state hash.
  */
 import { crc32 } from 'node:zlib';
 import { pause } from '../../../base/clock.ts';
@@ -19,8 +19,8 @@ import type { Shadow } from './shadow.ts';
 const BETWEEN_ANSWERS_MILLIS = 2;
 
 /**
- * Verification replays the commands that follow the snapshot in the log. It uses about this many bytes of them, or
- * fewer if that many are not committed in time.
+ * Verification replays about this many bytes of the commands that follow the snapshot in the log. It replays less if
+ * too few commands are committed in time.
  */
 export const FOLLOWING_BYTES = 4 * 1024 * 1024;
 

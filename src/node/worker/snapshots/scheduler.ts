@@ -3,12 +3,12 @@
  * grown enough, when disks run short of space, or when no scribe has an undamaged copy of the newest snapshot. If the
  * log grows too fast while the snapshot is being taken, this file also slows down writes.
  *
- * A snapshot is usually taken from a copy of the state that is "rebuilt" from the last snapshot and the log. A small
- * state can instead be copied from the live state machine, which is cheaper under a heavy load (small-state.ts).
+ * A snapshot is usually taken from a copy of the state that is "rebuilt" from the last snapshot and the log. If the
+ * state is small, the live state can be copied instead, which is cheaper under a heavy load (small-state.ts).
  *
- * The scheduler polls once a second, but only some polls ask the scribes how large their log is. The log size at which
- * a snapshot is due is called the threshold. It is the option `snapshotLogBytes`, or the size of the last snapshot if
- * that is larger.
+ * The log size at which a snapshot is due is called the threshold. It is the option `snapshotLogBytes`, or the size of
+ * the last snapshot if that is larger. The scheduler polls once a second, but only some polls ask the scribes how large
+ * their log is.
  */
 
 import { SLOWED_WRITES } from '../../../base/alarms/kinds.ts';
@@ -36,7 +36,10 @@ const REPAIR_MILLIS = 5000;
 const RETRY_MILLIS = { min: 1000, max: 300_000 };
 /** While a snapshot is taken, the log may grow by this multiple of the threshold before writes are slowed. */
 const FREE_GROWTH = 2;
-/** The weight of out-of-line values in the log's growth. It is small, because they have their own backpressure. */
+/**
+ * Out-of-line values count toward that growth with only this fraction of their size, because they have their own
+ * backpressure.
+ */
 const OUT_OF_LINE_WEIGHT = 1 / 16;
 const THROTTLE_MILLIS = 100;
 /** Writes keep at least this fraction of their unthrottled rate, so that clients do not think the leader is dead. */
@@ -103,10 +106,10 @@ export class SnapshotScheduler {
     if (failures === 0 && !(leads && (this.#shouldAskScribes(bound) || this.#lostSince !== null))) return;
     const { snapshotBytes, logBytes, isShortOfSpace } = await this.#pollScribes();
     if (!leads) return;
-    // Wait until the log is at least as large as the last snapshot. A snapshot would otherwise cost more than it saves.
+    // The threshold is at least the size of the last snapshot, or else a new snapshot would cost more than it saves.
     const enough = Math.max(bound, snapshotBytes);
     const isLost = this.#lostSince !== null && systemClock.now() - this.#lostSince >= REPAIR_MILLIS;
-    // True for a state machine. An engine, such as Redis, supplies a copy of its state, so nothing is rebuilt.
+    // Only the state of a state machine is ever rebuilt. An engine, such as Redis, copies its own state (`host.copy`).
     const isRebuilt = this.#worker.host.copy === null;
     // Under a heavy load, take the first snapshot early, while the log is short and a rebuild is cheap. That snapshot
     // reveals the size of the state. If the state is small, later snapshots need no rebuild.
@@ -183,8 +186,10 @@ export class SnapshotScheduler {
    * Slows down writes if the log grows too much during a snapshot. On a busy host, the disks could otherwise fill
    * before the snapshot is done. Returns a function that ends the throttling.
    *
-   * `logBytes` is the threshold. Once the log has grown by `FREE_GROWTH * logBytes`, writes are limited to their
-   * average rate so far. The limit then halves with each further `logBytes` of growth.
+   * Once the log has grown by FREE_GROWTH times the threshold, writes are limited to their average rate since the
+   * snapshot began. That limit halves each time the log grows by the threshold again.
+   *
+   * @param logBytes the threshold.
    */
   #throttleWrites(logBytes: number): () => void {
     const { driver, alarms } = this.#worker;

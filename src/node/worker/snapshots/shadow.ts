@@ -27,8 +27,8 @@ import type { DutyCycle } from './duty-cycle.ts';
 import { restoreBlocks, restoreFrom, type SnapshotSource } from './restore.ts';
 
 /**
- * Maximum size in bytes of the log entries in one `apply` call, unless a single batch is larger. The limit is high so
- * that few calls are needed: the shadow's thread has a low priority, so under load each call waits long for a CPU.
+ * Maximum size in bytes of the log entries in one `host.apply` call, unless a single batch is larger. The shadow's
+ * thread has a low priority, so under load each call waits long for a CPU. A high limit keeps the number of calls low.
  */
 const RUN_BYTES = 256 * 1024;
 /**
@@ -177,7 +177,8 @@ export class Shadow {
   }
 
   /**
-   * Passes the collected batches to the thread. Waits only for the previous call, so that reading and applying overlap.
+   * Passes `#waiting` to the thread. Waits only until the batches of the previous call are applied, so that reading and
+   * applying overlap.
    */
   async #apply(): Promise<void> {
     if (this.#waiting.length === 0) return;

@@ -1,10 +1,11 @@
 /**
  * A shortcut for snapshots of a small state. The usual way to take a snapshot rebuilds the state from the log, which
- * applies every command a second time. Under a heavy load, that costs as much as the load itself. The shortcut instead
- * pauses the live state machine (the one that serves clients) briefly, and copies its state (decision 0052).
+ * applies every command a second time, and so doubles the work under a heavy load. The shortcut instead pauses the live
+ * state machine (the one that serves clients) briefly, and copies its state (decision 0052).
  *
  * This file also collects what is needed to verify the copy later:
- * - The live state's answers to recent queries and to the empty query (EMPTY_QUERY). The copy must answer alike.
+ * - The live state's answers to recent queries, and to a query of zero bytes (EMPTY_QUERY), which many state machines
+ *   answer with a summary of their state. The copy must give the same answers.
  * - The hash of the live state after FOLLOWING_BYTES of further commands. The copy must reach the same hash when those
  *   commands are applied to it.
  */
@@ -38,9 +39,9 @@ export interface Captured extends Pick<ExpectedBehaviour, 'stateHash' | 'answers
 }
 
 /**
- * Returns the blocks of the newest verified snapshot if the state has not changed since that snapshot; otherwise null.
- * The state stays unchanged under a benchmark's synthetic load, whose entries no state machine sees. The same blocks
- * can then be stored again as the snapshot for the later `index`.
+ * Returns the blocks of the newest verified snapshot, so that they can be stored again as the snapshot at `index`.
+ * Returns null unless the state is unchanged since that snapshot. The state stays unchanged under a benchmark's
+ * synthetic load, whose entries no state machine sees.
  */
 async function verifiedBlocks({ worker }: Copies, code: MachineCode, index: Index): Promise<Uint8Array[] | null> {
   const { options, driver, members, signal } = worker;
@@ -75,8 +76,8 @@ export class SmallState {
     const copied = (await this.#survives(copies, code)) ? await this.#copy(copies, code) : null;
     if (copied === null) return null;
     const { index } = copied.stateHash;
-    // The blocks of the last snapshot can be reused only if the state has not changed since. If the entry at `index` or
-    // a later one has changed the state, as is usual under real load, do not even ask the scribes for that snapshot.
+    // Reuse the blocks of the last snapshot if the state has not changed since. Under real load it usually has, so test
+    // `lastChange` first, which saves asking the scribes for that snapshot.
     const verified = driver.tally.lastChange < index ? await verifiedBlocks(copies, code, index) : null;
     if (verified !== null) return { ...copied, blocks: verified, later: copied.stateHash };
     const enough = driver.tally.commandBytes + FOLLOWING_BYTES;
@@ -107,9 +108,9 @@ export class SmallState {
   }
 
   /**
-   * Returns whether a state machine with `code` survives EMPTY_QUERY. `#copy` sends that query to the live state
-   * machine, which must not crash. So this tests the query first, once for each code, on a temporary state machine that
-   * is restored from a snapshot. Returns false if the code has made no snapshot yet.
+   * Returns whether EMPTY_QUERY is known not to crash a state machine with `code`. `#copy` sends that query to the live
+   * state machine, so the query is first tried on a temporary one, once for each code. The temporary state machine is
+   * restored from a snapshot, so the result is false until `code` has made a snapshot.
    */
   async #survives(copies: Copies, code: MachineCode): Promise<boolean> {
     if (this.#tried !== null && isSameCode(this.#tried.code, code)) return this.#tried.survives;

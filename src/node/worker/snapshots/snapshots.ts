@@ -34,8 +34,8 @@ import { SnapshotStorage } from './storage.ts';
 import { SnapshotAttempt } from './take-snapshot.ts';
 
 /**
- * Work on a snapshot normally pauses between its steps. It runs without pauses once the log has grown, since the work
- * began, by this fraction of the option `snapshotLogBytes`.
+ * Work on a snapshot normally pauses between its steps. It stops pausing if the log grows too much in the meantime,
+ * namely by this fraction of `snapshotLogBytes` (the option that says after how much log a snapshot is due).
  */
 const URGENT_GROWTH = 1 / 4;
 
@@ -83,20 +83,20 @@ export class Snapshots {
 
   /**
    * Takes a snapshot on this worker, with every write that was acknowledged before the call. Resolves when the snapshot
-   * is verified and a quorum has it. `queries` are additional queries to verify it with.
+   * is verified and a quorum has it.
+   * @param queries Additional queries for the verification. The restored copy must answer them as the original does.
    */
   async take(queries: readonly Uint8Array[] = []): Promise<Snapshot> {
     this.#check();
     const isUnsure = (await catchUp(this.#worker)) !== null;
-    // If the previous leader ran another version of Node.js, this worker's state may differ from that leader's, and the
-    // guard refuses snapshots (replay-guard.ts). As the new leader, this worker ends the refusal by logging a mark with
-    // its own version, so wait for that.
+    // If the previous leader ran another version of Node.js, this worker may have computed a different state, so
+    // `#guard` refuses snapshots. If this worker now leads, the refusal ends once it has recorded its own version in
+    // the log. Wait for that.
     if (this.#guard.isUnconfirmed) await this.#stateHashWriter?.awaitTakeOver();
     const snapshot = await this.#takeNext(queries);
     if (!isUnsure) return snapshot;
-    // `catchUp` found no leader to confirm that this worker had all acknowledged writes, so the snapshot may lack some.
-    // Perhaps the leader could not work because the scribes' disks were full. The snapshot lets them free space, so a
-    // second try may succeed.
+    // `catchUp` found no working leader, so the snapshot may lack some acknowledged writes. Perhaps the leader was
+    // stuck because the scribes' disks were full. The snapshot lets the scribes free space, so try once more.
     const reason = await catchUp(this.#worker);
     if (reason === null) return await this.#takeNext(queries);
     const message = `a snapshot up to entry ${snapshot.id.index} was stored, but it may not include all acknowledged writes (${reason.message}); take another snapshot once the cluster has a working leader`;
@@ -104,10 +104,10 @@ export class Snapshots {
   }
 
   /**
-   * Resolves with a new, verified snapshot. A leader delegates the work to another worker if it can, and otherwise
-   * calls `takeHere`.
-   * @param bytes The estimated size of the last snapshot and the log after it. The other worker must read that much,
-   * so its time limit grows with this size.
+   * Resolves with a new, verified snapshot. A leader delegates the work to a learner if it can.
+   * @param bytes The estimated size of the last snapshot and the log after it. The learner must read that much, so its
+   * time limit grows with this size.
+   * @param takeHere Takes the snapshot on this worker. It is called if no learner delivers one in time.
    */
   async order(bytes: number, takeHere = (): Promise<Snapshot> => this.take()): Promise<Snapshot> {
     this.#check();
@@ -122,15 +122,15 @@ export class Snapshots {
   }
 
   /**
-   * Takes a snapshot by copying the live state instead of rebuilding it from the log. A leader under a heavy load uses
-   * this method. Resolves with null if the state cannot be copied, for example because it is too large
-   * (small-state.ts). The caller then takes the snapshot in the usual way.
+   * Takes a snapshot by copying the live state (the one that serves clients) instead of rebuilding the state from the
+   * log. A leader under a heavy load uses this method. Resolves with null if the state cannot be copied, for example
+   * because it is too large (small-state.ts). The caller must then take the snapshot by another method.
    */
   takeSmall(): Promise<Snapshot | null> {
     return this.#inTurn(async () => {
       this.#check();
       const copies = this.#copies();
-      // Ignore an error here. If it persists, the usual way of taking the snapshot reports it.
+      // Ignore an error here. If it persists, the caller meets it again when it falls back to another method.
       const captured = await this.#small.capture(copies).catch(() => null);
       if (captured === null || this.#worker.driver.core.role !== 'leader') return null;
       return await this.#counted((storage) => new SnapshotAttempt(copies, storage, []).run(captured));
@@ -138,8 +138,8 @@ export class Snapshots {
   }
 
   /**
-   * Calls `use` with a temporary copy of the live state, which is the state that serves clients. The copy is rebuilt
-   * from the last snapshot and the log if possible, and is otherwise cloned from the live state.
+   * Calls `use` with a temporary copy of the state. The copy is rebuilt from the last snapshot and the log if possible,
+   * and is otherwise cloned from the live state.
    */
   withCopy<T>(use: (copy: Shadow) => Promise<T>): Promise<T> {
     return this.#forDryRun(async (copies) => {
@@ -158,9 +158,9 @@ export class Snapshots {
   }
 
   /**
-   * Rebuilds the state from the scribes' snapshot and log, and calls `use` with this temporary copy. Entries that were
-   * logged for the old code `standIn.from` are applied by the new code `standIn.to`. Rejects with `NoCopy` if the
-   * rebuild fails, or if the copy differs from the live state.
+   * Rebuilds the state with new code from the scribes' snapshot and log, and calls `use` with this temporary copy.
+   * Rejects with `NoCopy` if the rebuild fails, or if the copy differs from the live state.
+   * @param standIn The new code (`to`), and the old code (`from`) in whose place it applies the logged entries.
    */
   withReplayed<T>(standIn: StandIn, use: (copy: Shadow) => Promise<T>): Promise<T> {
     return this.#forDryRun((copies) => copies.withRebuilt(({ copy }) => use(copy), standIn));
@@ -172,7 +172,7 @@ export class Snapshots {
   }
 
   /**
-   * Calls `work`, and lets all copies of the state run at full speed until it ends. Copies normally have a low priority
+   * Calls `work`. Until it ends, all temporary copies of the state run at full speed. Normally they have a low priority
    * and pause between steps, which can make them ten times slower. A copy that is already running stops pausing too.
    * Use this method when a deploy or a shutdown is waiting for the work.
    */
@@ -193,8 +193,8 @@ export class Snapshots {
 
   #check(): void {
     const { host, driver } = this.#worker;
-    // If a committed entry is missing, the worker halts until an operator has decided which log is right. A snapshot
-    // would make that decision for them.
+    // If a committed entry is missing, the worker halts until an operator has decided which version of the log is
+    // right. A snapshot would preempt that decision, because it would make this worker's version permanent.
     if (driver.core.missingEntry !== null) throw driver.notLeader();
     if (host.canSnapshot) return;
     const message = `${host.machineName} cannot take snapshots, because it does not implement \`snapshot\` and \`restore\`; its state can only be rebuilt from the whole log`;
@@ -258,7 +258,10 @@ export class Snapshots {
   }
 }
 
-/** Stores a snapshot of an engine, and reads it back. Only the engine itself can check that the snapshot loads. */
+/**
+ * Stores a snapshot of an engine (an external server such as Redis), and reads it back. The snapshot is not restored as
+ * a test here, because only the engine itself can check that it loads.
+ */
 async function takeEngineSnapshot(
   worker: RunningWorker,
   makeCopy: () => Promise<StateCopy>,
@@ -299,14 +302,14 @@ function copyUnlessAborted(makeCopy: () => Promise<StateCopy>, signal: AbortSign
 
 /**
  * A leader delegates its snapshots to a learner if it can (see `Delegation`). The learner's time limit is
- * ALLOWED_MILLIS, plus the time to read the last snapshot and the log at BYTES_PER_SECOND. After that, the leader also
- * starts a snapshot itself, and uses whichever finishes first.
+ * ALLOWED_MILLIS, plus the time to read the last snapshot and the log at BYTES_PER_SECOND. When the limit has passed,
+ * the leader starts a snapshot of its own, and uses whichever of the two is finished first.
  */
 const ALLOWED_MILLIS = 10_000;
 const BYTES_PER_SECOND = 4 * 1024 * 1024;
 /** If the leader finishes first, it does not ask the slow learner again for this long. */
 const SHUNNED_MILLIS = 600_000;
-/** A learner is sent the leader's recent queries, to verify its snapshot with. Larger queries are left out. */
+/** The leader sends its recent queries to the learner, for verifying the snapshot. It omits those above this size. */
 const MAX_QUERY_BYTES = 4096;
 
 /**

@@ -40,8 +40,8 @@ export interface StateRecoveryOptions {
   readonly access: Access;
   readonly host: StateHost;
   /**
-   * The index that the snapshot should cover, usually because the scribes have dropped the log up to it; 0 for any.
-   * This is only a preference: it is given up when the probes are repeated after AGAIN_MILLIS.
+   * The index that the snapshot should cover, usually because the scribes have dropped the log up to that index; 0 if
+   * any snapshot will do. If no such snapshot is found within AGAIN_MILLIS, the recovery drops this requirement.
    */
   readonly needs: Index;
   /** The snapshots that earlier incarnations could not restore. `StateRecovery` updates this set. */
@@ -131,8 +131,8 @@ export class StateRecovery {
 
   /**
    * Asks the leader for a fresh snapshot if the leader runs another major version of Node.js. This worker then need not
-   * replay the leader's commands, which could give different results under its own version. Asks at most once. Does not
-   * ask if this worker has restarted in order to load a particular snapshot (`needs`).
+   * replay the leader's commands, whose results could differ between the two versions. Asks at most once, and not at
+   * all if the option `needs` is above 0.
    */
   async #askLeader(address: string): Promise<void> {
     const { access, host, needs } = this.#options;
@@ -212,8 +212,8 @@ export class StateRecovery {
 
   /**
    * Returns whether a scribe has an untried snapshot that is newer than `failed`. Every verified snapshot is stored on
-   * a quorum of scribes. So as long as the scribes that do not answer could form a quorum, they may be hiding a newer
-   * snapshot, and this method keeps asking.
+   * a quorum of scribes. If the scribes that do not answer could form a quorum, they may be the only ones with a newer
+   * snapshot. This method then keeps asking until enough scribes answer.
    */
   async #isSuperseded(failed: Snapshot, { message }: ScriptoriumError): Promise<boolean> {
     const { access, log, unusable, whereIs } = this.#options;

@@ -23,7 +23,7 @@ export class SnapshotStorage {
 
   /**
    * Makes one attempt. The callback `verify` must store a snapshot and verify it. This method then marks that snapshot
-   * as verified on the scribes, which from then on may drop the entries that it covers.
+   * as verified on the scribes. From then on, the scribes may drop the entries that the snapshot covers.
    */
   static async marking(
     worker: RunningWorker,
@@ -40,9 +40,9 @@ export class SnapshotStorage {
       if (driver.applier.isDiscarded)
         throw new ScriptoriumError('SNAPSHOT_REFUSED', 'an operator has just skipped an entry; take a new snapshot');
       const { scribes, quorum } = storage.#members;
-      // The snapshot may refer to out-of-line values that exist only in the log. So before the scribes may drop that
-      // log, they must be told to keep the values up to `lastOutOfLineEntry`. It is null if no value was committed
-      // after the snapshot from which this worker started. Earlier values were already kept for that snapshot.
+      // The snapshot may refer to out-of-line values that exist only in the log. So tell the scribes to keep those
+      // values before they may drop the log. `lastOutOfLineEntry` is null if no value was committed since the snapshot
+      // from which this worker started. The scribes already keep the values from before that snapshot.
       const { lastOutOfLineEntry } = driver.tally;
       if (lastOutOfLineEntry !== null)
         await withPeers(options.access, scribes, signal, (links) =>

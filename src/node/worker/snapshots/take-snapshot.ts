@@ -132,11 +132,12 @@ export class SnapshotAttempt {
   }
 
   /**
-   * Returns the function for `ExpectedBehaviour.later`, which gives a state hash of the live state from after the
-   * snapshot. The verification lets the restored state catch up to the index of that hash, and then compares the two.
+   * Returns the function for `ExpectedBehaviour.later`. That function gives a state hash that the live state has
+   * computed after the snapshot. The verification lets the restored state catch up to the index of that hash, and then
+   * compares the hashes of the two states.
    *
-   * The hash is taken only once: at the function's first call, or when FOLLOWING_BYTES of commands have been committed
-   * since this method was called, whichever comes first.
+   * The hash is computed once, at the function's first call. To limit the catching up, a timer makes that call as soon
+   * as another FOLLOWING_BYTES of commands have been committed.
    */
   #later(): () => Promise<StateHash> {
     const { driver } = this.#copies.worker;

@@ -1,7 +1,7 @@
 /**
  * Encodes and decodes the content of archive objects: segments, snapshot heads, snapshot parts and bundles. A data blob
- * needs no encoding. The encoders return several byte arrays for the caller to concatenate, which avoids copying large
- * ones here. envelope.ts then adds checksums or encryption. The decoders throw BAD_FRAME or BAD_BATCH.
+ * needs no encoding. To avoid copying large byte arrays, the encoders return a list of arrays for the caller to
+ * concatenate. envelope.ts then adds checksums or encryption. The decoders throw BAD_FRAME or BAD_BATCH.
  */
 
 import { MAX_BATCH_BYTES } from '../../../core/limits.ts';
@@ -37,16 +37,16 @@ export interface Segment {
   /** Consecutive batches. There is at least one. */
   readonly batches: readonly Batch[];
   /**
-   * The ids of all data blobs that these entries make part of the state, and possibly of other data blobs. An id is
-   * listed even if an earlier segment lists it too. Segments from different leaders can overlap, so a reader may skip
-   * that earlier segment.
+   * The ids of all data blobs that these entries add to the state. The list may have other ids too. It repeats ids that
+   * an earlier segment already lists, because a reader may skip a segment where segments of different leaders overlap.
    */
   readonly dataBlobs: readonly number[];
 }
 
 /**
- * The data blobs that a restore from a snapshot needs. `live` has the id of every data blob that the snapshot's state
- * refers to. A data blob that is not in `live` and has an id up to `through` is dead: no later entry needs it either.
+ * The data blobs that a restore from a snapshot needs.
+ * - `live`: the ids of all data blobs that the snapshot's state refers to.
+ * - `through`: a data blob with an id up to this one is dead unless it is in `live`. No later entry needs it.
  */
 export type SnapshotDataBlobs = Pick<DataBlobCatalog, 'through' | 'live'>;
 

@@ -64,8 +64,9 @@ export class Envelope {
   }
 
   /**
-   * Returns the stored form of the concatenated `parts`, in the buffer `into` if that is given. `nonce` has 16 hex
-   * digits, and must never be used twice for the same object name.
+   * Returns the stored form of the concatenated `parts`.
+   * @param nonce 16 hex digits. A nonce must never be used twice for the same object name.
+   * @param into The buffer to write to. By default, a new one is allocated.
    */
   wrap(parts: readonly Uint8Array[], nonce = randomHex(NONCE_BYTES), into?: Buffer): Uint8Array {
     const size = sizeOf(parts);

@@ -37,8 +37,8 @@ export interface SnapshotName {
 const digits = (number: number): string => String(number).padStart(16, '0');
 
 /**
- * Returns a segment's key. The key begins with the segment's last index. So a listing that skips the keys whose first
- * number is below n starts with the segment that holds entry n.
+ * Returns a segment's key. The key begins with the segment's last index, so that the segment with entry n is easy to
+ * find: it is the first one whose key begins with n or a higher number.
  */
 export const segmentKey = ({ firstIndex, lastIndex, firstMillis, lastMillis }: SegmentName): string =>
   FOLDERS.segments + [lastIndex, firstIndex, lastMillis, firstMillis].map(digits).join('-');
@@ -59,16 +59,15 @@ export const keyOf = (name: SegmentName | SnapshotName): string =>
 export const lastIn = (name: SegmentName | SnapshotName): number => ('index' in name ? name.index : name.lastIndex);
 
 /**
- * Returns the form in which a number is written in the keys of pointers (see `startKey`). A store lists keys only in
- * ascending order, so reversing the numbers puts the newest snapshot first. A single request then finds the newest
- * snapshot up to a given index or time.
+ * Reverses the order of numbers, for the keys of pointers: empty objects that help to find a snapshot. A store lists
+ * keys only in ascending order, so the newest snapshot's pointer then comes first. A single request can thus find the
+ * newest snapshot up to a given index or time.
  */
 const reversed = (number: number): number => Number.MAX_SAFE_INTEGER - Math.max(0, Math.floor(number));
 
 /**
- * Returns the key of a pointer, which is an empty object whose key names a place from which a restore can start. That
- * place is the snapshot at `index`, or the segment that holds entry 1 if `index` is 0. A pointer is written after its
- * target, and deleted before its target.
+ * Returns the key of the pointer to a place from which a restore can start. That target is the snapshot at `index`. If
+ * `index` is 0, it is the segment that holds entry 1. A pointer is written after its target, and deleted before it.
  */
 export const startKey = (index: number): string => FOLDERS.byIndex + digits(reversed(index));
 

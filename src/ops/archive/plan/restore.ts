@@ -1,7 +1,7 @@
 /**
  * Decides which objects a restore must read from an archive: a snapshot, and the archive segments after it. It uses
- * only the names of the objects, and does no I/O. A plan never stops short of the requested moment. If that moment
- * cannot be restored, the result says why, and which moment can be restored instead.
+ * only the names of the objects, and does no I/O. If the archive cannot be restored to the requested moment, there is
+ * no partial plan. The result then says why, and names a moment that can be restored.
  */
 import type { SegmentName, SnapshotName } from '../format/names.ts';
 import { coverAfter, endOf, type Hole, holesOf, type Point, type Restorable, spansOf } from './spans.ts';
@@ -58,8 +58,8 @@ export function planRestore(listing: Restorable, until?: Until): RestorePlan | N
   if (isAtIndex()) return plan;
   const hole = holesOf(listing).find(({ firstIndex }) => firstIndex > last.index);
   if (hole !== undefined) return { kind: 'hole', hole, last };
-  // A request for exactly the time of the last archived entry is accepted, although further entries with that time may
-  // not have been archived yet. Users are shown that time as the latest restorable time, so it must work.
+  // Accept a request for exactly the time of the last archived entry, because users are shown that time as the latest
+  // restorable one. The log may still have further entries with the same time, which are not archived yet.
   const isAtEnd = until === undefined || ('millis' in until && until.millis === last.millis);
   return isAtEnd ? plan : { kind: 'tooLate', last };
 }

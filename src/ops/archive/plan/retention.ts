@@ -22,8 +22,8 @@ import { type List, type StoredObject, UNFINISHED } from '../store/store.ts';
 export const DAY_MILLIS = 24 * 60 * 60 * 1000;
 
 /**
- * A store that is a folder writes each object to a temporary file first. Such a file counts as abandoned by its writer
- * once it has this age. A day far exceeds any clock skew or request time.
+ * A store that is a folder writes each object to a temporary file first. Once such a file is this old, it counts as
+ * abandoned and is deleted. A day far exceeds any clock skew or request time.
  */
 const ABANDONED_MILLIS = DAY_MILLIS;
 
@@ -36,7 +36,7 @@ export interface Base {
 const STEP_KEYS = 1000;
 
 /**
- * Yields the keys that the base makes unnecessary, in groups (steps) that must be deleted in order.
+ * Yields the keys of the objects that the base makes unnecessary, in groups ("steps") that must be deleted in order.
  *
  * A restore starts from a snapshot, or from the segment with entry 1. Such a starting point is deleted before the
  * objects that a restore from it would need. So if the deletion is interrupted, every remaining starting point works.
@@ -49,10 +49,7 @@ export async function* replacedBy(
   nowMillis: number,
 ): AsyncGenerator<string[], void> {
   const { index, millis } = name;
-  /**
-   * Groups the keys to delete into steps. `classify` says what to do with a key, or returns null if it cannot parse it.
-   * The verdict `first` deletes the key in an earlier step than all later keys, and `end` stops the listing.
-   */
+  /** Groups the keys to delete into steps. `classify` returns a key's `Verdict`, or null if the key is not parsable. */
   async function* steps(objects: AsyncIterable<StoredObject>, classify: (key: string) => Verdict | null) {
     const keys: string[] = [];
     for await (const { key, writtenMillis } of objects) {
@@ -94,7 +91,9 @@ export async function* replacedBy(
 }
 
 /**
- * What to do with a listed key. `first` deletes the key and ends the step, so the key is gone before any later key is
- * deleted. `end` keeps the key and all later keys of the folder.
+ * What to do with a listed key:
+ * - `first`: delete it and end the step, so that it is gone before any later key is deleted.
+ * - `delete`, `keep`: delete it or keep it.
+ * - `end`: keep it and all later keys of the folder, and stop listing.
  */
 type Verdict = 'first' | 'delete' | 'keep' | 'end';

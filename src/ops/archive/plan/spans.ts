@@ -43,9 +43,9 @@ export interface Hole {
 export const endOf = ({ lastIndex, lastMillis }: SegmentName): Point => ({ index: lastIndex, millis: lastMillis });
 
 /**
- * Returns a function that yields the fewest segments that hold the entries after `index`, up to the first missing
- * entry. The segments are sorted once for all calls, and each call continues in the sorted list where the previous call
- * has stopped. So `index` must be higher than the last entry that the previous call has covered.
+ * Returns a generator function. Given `index`, it yields the fewest segments that hold the entries after `index`, up to
+ * the first missing entry. All its calls share one pass over the sorted segments. So each call's `index` must be higher
+ * than the last entry of the segments that were yielded before.
  */
 function coverer(segments: readonly SegmentName[]): (index: number) => Generator<SegmentName, void> {
   const sorted = segments.toSorted((one, other) => one.firstIndex - other.firstIndex);
@@ -93,7 +93,7 @@ export function holesOf(listing: Restorable): Hole[] {
   const spans = spansOf(listing);
   const pieces = [
     ...listing.segments,
-    // An empty range at the end of each span. A span may consist of only a snapshot, and a hole before it counts too.
+    // Add an empty range at the end of each span, so that the loop also finds a hole before a span without segments.
     ...spans.map(({ last }) => ({ firstIndex: last.index + 1, lastIndex: last.index })),
   ];
   const holes: Hole[] = [];

@@ -2,8 +2,8 @@
  * Rewrites damaged or missing objects of an archive from the copies that the scribes still have. The scrubber
  * (scrubber.ts) finds such objects and calls this class. Nothing is ever deleted here.
  *
- * A segment here is an archive segment. The id of a data blob is the index of the log entry that opened it, which is
- * why this file compares ids with indexes.
+ * A segment here is an archive segment. A data blob is _opened_ by one log entry, and takes that entry's index as its
+ * id. A later entry _commits_ the data blob, which makes it part of the state.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -28,8 +28,8 @@ export class ArchiveRepair {
   readonly #archive: Archive;
   readonly #scribes: StoredHistory;
   /**
-   * Returns the ids of the data blobs that the state needs now. A rewritten snapshot or segment must list them, even if
-   * the archive has lost them.
+   * Returns the ids of the data blobs that the state needs now. Each snapshot and segment has a list of data blobs, and
+   * a rewritten list must not omit a needed data blob just because the archive has lost it.
    */
   readonly #liveDataBlobs: () => readonly number[];
   readonly #signal: AbortSignal;
@@ -44,8 +44,8 @@ export class ArchiveRepair {
   /**
    * Rewrites a data blob. A scribe that missed the end of a data blob does not know that its copy is incomplete, so the
    * length must be checked.
-   * @param bytes The minimum size that the state needs. A shorter copy is refused. If omitted, the data blob must still
-   * be on so many scribes that one of their copies is certain to be complete.
+   * @param bytes The minimum size that the state needs. A shorter copy is refused. Without `bytes`, the read succeeds
+   * only if enough scribes still have the data blob that one of their copies is certain to be complete.
    */
   async dataBlob(id: number, bytes?: number): Promise<void> {
     const parts = await (await this.#scribes.dataBlobReader())(id, bytes === undefined);
@@ -103,10 +103,9 @@ export class ArchiveRepair {
       const first = after.index + 1;
       const last = batches.at(-1)!;
       after = { index: lastIndex(last), term: last.term };
-      // A segment lists the data blobs that its entries commit, that is, make part of the state. The original list is
-      // lost, so list every data blob that these entries could have committed. A data blob can no longer be committed
-      // once MAX_LATER_DATA_BLOBS later ones have been opened. So of the data blobs that were opened before `first`,
-      // only the newest MAX_LATER_DATA_BLOBS qualify.
+      // A segment lists the data blobs that its entries commit. The original list is lost, so list every data blob that
+      // these entries could have committed. A data blob can no longer be committed once MAX_LATER_DATA_BLOBS later ones
+      // have been opened. So of those opened before `first`, only the newest MAX_LATER_DATA_BLOBS qualify.
       const { live } = await this.#dataBlobsAt(first - 1, after.index);
       const dataBlobs = [
         ...live.filter((id) => id < first).slice(-MAX_LATER_DATA_BLOBS),
@@ -125,8 +124,8 @@ export class ArchiveRepair {
   }
 
   /**
-   * Returns a superset of the data blobs that the state needs at any entry from `index` to `until`. It consists of the
-   * data blobs of the newest readable snapshot at or before `index`, and all later data blobs with ids up to `until`.
+   * Returns a superset of the data blobs that the state needs at any entry from `index` to `until`. It starts from the
+   * list in the newest readable snapshot at or before `index`, and adds the later data blobs with ids up to `until`.
    */
   async #dataBlobsAt(index: Index, until = index): Promise<SnapshotDataBlobs> {
     const lister = this.#archive.lister(this.#signal);

@@ -34,8 +34,8 @@ const MAX_FAULTS = 10_000;
  */
 const MAX_READS = 5;
 /**
- * The least number of segment names that `#isCovered` lists, even if they lie beyond the range that it checks. Names
- * are listed by last index, so a long segment that covers the range can come after segments that begin beyond it.
+ * `#isCovered` reads at least this many segment names before it gives up, even if they lie beyond the range that it
+ * checks. Names are sorted by last index. So for the range 10–20, the covering segment 1–100 is listed after 21–30.
  */
 const MAX_NAMES = 1000;
 

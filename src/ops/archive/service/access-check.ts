@@ -73,8 +73,8 @@ export class ArchiveAccessCheck {
 
   /**
    * Reacts to a change of role or configuration. A new learner tests the store now, without waiting for the next poll.
-   * This is urgent because no data blob can become cold until the test succeeds, and scribes with full disks may be
-   * waiting to delete cold data blobs.
+   * This is urgent, because no data blob can become cold until the test succeeds. Scribes with full disks may be
+   * waiting for data blobs to become cold, so that they can delete them.
    */
   changed(): void {
     const url = this.#worker.isLeader() ? undefined : this.#worker.configuration().archive?.url;
@@ -111,8 +111,8 @@ export class ArchiveAccessCheck {
     const mayOpen = setting !== undefined && keyState(setting, this.#own) !== 'missing';
     let why: string | null = null;
     if (mayOpen && leads) {
-      // Look only for the marks of learners that can reach a store, because the others raise their own alarm. An error
-      // means that the leader cannot reach the store. It is ignored here, because the uploads to the archive report it.
+      // Skip the learners that cannot reach their store, because they raise their own alarm. If the leader cannot reach
+      // its own store, the search for marks fails. Ignore that error, because the uploads to the archive report it too.
       const reachable = (await this.#learners()).filter((peer) => archiveStats(peer)?.isReachable);
       why = await this.#describeUnsharedStore(setting, reachable).catch(() => null);
     } else if (mayOpen)

@@ -2,14 +2,15 @@
  * The built-in service `archive`, which runs in every worker and is the entry point of this folder.
  *
  * The cluster's configuration in the log says which archive to use. If the cluster has never had an archive, the leader
- * adds the archive from its own options to the configuration. On every worker, the service also reads cold data blobs
- * from the archive for other services, and tests access to the store (access-check.ts).
+ * takes the one that its own options name, and writes it into the configuration. On every worker, the service reads
+ * cold data blobs from the archive for other services, and tests access to the store (access-check.ts).
  *
  * While the worker leads, the service runs an uploader (uploader.ts), which works as follows:
  * 1. It finds where the archive ends (end.ts), and takes the writer lock (writer-lock.ts).
  * 2. It collects committed batches (tail.ts), uploads the data blobs and bundles that they need (prerequisites.ts), and
  *    then uploads the batches. Snapshots are uploaded in the same way. Failed steps are retried (attempts.ts).
- * 3. In the background, it scrubs the archive (maintenance.ts) and moves cold data blobs (tiering.ts).
+ * 3. In the background, it scrubs the archive (maintenance.ts), and moves data blobs between the scribes and the
+ *    archive (tiering.ts).
  * status.ts turns all this into statistics, alarms and metrics. Clients' writes never wait for an upload.
  */
 import { systemClock } from '../../../base/clock.ts';
@@ -35,8 +36,8 @@ import { isLockedBy } from './writer-lock.ts';
 
 const RETRY_MILLIS = 250;
 /**
- * For this long after the worker starts, it raises no alarm about an archive that is in its options but not yet in the
- * cluster's configuration. The first leader needs some time to add it there.
+ * The first leader needs some time to write the archive from its options into the cluster's configuration. So for this
+ * long after a worker starts, the worker raises no alarm if the configuration has no archive yet.
  */
 const CONFIGURING_MILLIS = 10_000;
 /**
@@ -45,8 +46,8 @@ const CONFIGURING_MILLIS = 10_000;
  */
 const FLUSH_MILLIS = 4000;
 /**
- * A suspect is a data blob that this worker has found damaged or missing in the archive. The status lists at most
- * `count` suspects, each for `millis`, which is long enough for the leader to see the suspect and try a repair.
+ * A suspect is a data blob that this worker has found damaged or missing in the archive. The worker's status lists at
+ * most `count` suspects. Each stays listed for `millis`, so that the leader has time to see it and try a repair.
  */
 const SUSPECTS = { count: 32, millis: 15_000 };
 
@@ -65,8 +66,8 @@ class Archiver implements BuiltInService {
   readonly #accessCheck: ArchiveAccessCheck;
   readonly #startedAt = systemClock.now();
   /**
-   * The shared `Archive` for reads of cold data blobs and for access checks. An uploader opens a separate one, so that
-   * it can cancel its requests by closing that one.
+   * The shared `Archive` for reads of cold data blobs and for access checks. An uploader does not share it, because an
+   * uploader cancels its requests by closing its `Archive`.
    */
   #opened: { readonly setting: ArchiveSetting; readonly archive: Archive } | null = null;
   #uploader: Uploader | null = null;
@@ -143,7 +144,7 @@ class Archiver implements BuiltInService {
 
   batchCommitted(batch: Batch): void {
     this.#uploader?.committed(batch);
-    // Adding the archive to the configuration is refused until the leader's first no-op and any earlier configuration
+    // A leader cannot add the archive to the configuration until its first no-op and any earlier configuration change
     // are committed. So try again whenever a batch of either kind commits.
     if (batch.kind === 'configuration' || batch.kind === 'noop') systemClock.afterThis(() => this.changed());
   }
@@ -160,8 +161,8 @@ class Archiver implements BuiltInService {
         try {
           const archive = this.#open(setting);
           const bytes = await archive.readDataBlob(id, offset, length);
-          // A clone of this cluster may have archived other content under the same id. That is ruled out if the data
-          // blob is cold, or if our leader holds the writer lock.
+          // If this cluster has been cloned, the other copy may have archived different content under the same id. The
+          // bytes are known to be ours if the data blob is cold, or if our leader holds the writer lock.
           if (id <= coldThrough || (await isLockedBy(archive, this.#worker.leaderIncarnation()))) return bytes;
           throw new ScriptoriumError(
             'STORE_FAILED',
@@ -176,7 +177,7 @@ class Archiver implements BuiltInService {
     };
   }
 
-  /** Uploads the remaining log before a planned stop, because there may be no later leader to do it. */
+  /** Uploads the rest of the log before a planned stop, because there may be no later leader to upload it. */
   async flush(): Promise<void> {
     await this.#uploader?.flush(FLUSH_MILLIS);
   }
@@ -189,8 +190,8 @@ class Archiver implements BuiltInService {
 
   /**
    * Starts or stops copying cold data blobs from the archive back to the scribes, on a leader with `readOnly` set. That
-   * option is for a cluster that was cloned from another cluster's disks, and so still refers to the original's
-   * archive. The clone must have all data blobs on its own scribes before it can stop using that archive.
+   * option is for a cluster that was cloned from another cluster's disks. Such a clone still refers to the original's
+   * archive, and can stop using that archive only when its own scribes have all data blobs.
    */
   #bringDataBlobsBack(isWanted: boolean): void {
     const worker = this.#worker;

@@ -44,8 +44,8 @@ export function sleep(millis: number, signal: AbortSignal): Promise<void> {
 }
 
 /**
- * Tracks which jobs are failing. An outage of the store makes many jobs fail together, so they share one alarm. `what`
- * is the message of that alarm.
+ * Tracks which jobs are failing. An outage of the store makes many jobs fail together, so they share one alarm. The
+ * constructor's parameter `what` is the message of that alarm.
  */
 export class Attempts {
   readonly #alarms: Alarms;
@@ -62,8 +62,8 @@ export class Attempts {
   }
 
   /**
-   * Clears all failures. Call it when the jobs restart. A failure is otherwise cleared only by a successful attempt,
-   * and a restarted job that has nothing left to do makes no attempt.
+   * Clears all failures. Call it when the jobs restart. A restarted job may have nothing left to do, and would then
+   * never make the successful attempt that clears its old failure.
    */
   forget(): void {
     this.#errors.clear();

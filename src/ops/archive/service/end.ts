@@ -42,8 +42,9 @@ export async function findEnd(archive: Archive, known: Index, signal: AbortSigna
   const base = await newestSnapshot(archive, signal);
   const first = base?.name ?? (await firstOf(lister.segments()));
   const baseIndex = base?.name.index ?? 0;
-  // Trust `known` only if the archive has a starting point for a restore: a snapshot, or a segment with entry 1. The
-  // store may have been emptied, or the earlier leader may have written to a folder that this worker cannot see.
+  // `known` may be wrong: the store may have been emptied since, or the earlier leader may have written to a folder
+  // that this worker cannot see. So trust it only if the archive has a starting point for a restore: a snapshot, or a
+  // segment with entry 1.
   const mayTrust = known - 1 > baseIndex && first !== undefined && ('index' in first || first.firstIndex === 1);
   const log =
     (mayTrust ? await logAfter(archive, known - 1, signal) : null) ?? (await logAfter(archive, baseIndex, signal));

@@ -5,8 +5,10 @@
  *   that object.
  * - It moves cold data blobs between the scribes and the archive (tiering.ts).
  *
- * A fault is a damaged or missing object that could not be repaired. Faults are kept only in memory, so the next leader
- * has to find them again. A data blob is live while the state needs it, and the catalog is the list of live data blobs.
+ * Terms used in this file:
+ * - A fault is a damaged or missing object that could not be repaired. Faults are kept only in memory, so the next
+ *   leader has to find them again.
+ * - A data blob is live while the state needs it. The catalog is the list of live data blobs.
  */
 
 import { systemClock } from '../../../base/clock.ts';
@@ -23,8 +25,10 @@ import { type TieringParts, TieringRound, wholeCopies } from './tiering.ts';
 
 const KIBIBYTE = 1024;
 /**
- * The read rate of each scrubbing job. A request counts as at least `minBytes`, which also limits the request rate. A
- * job that was idle may use its unspent budget in a burst, but no more than the budget for `burstMillis`.
+ * Limits the reads of each scrubbing job:
+ * - `bytesPerMilli`: the read rate.
+ * - `minBytes`: a request counts as at least this many bytes, so that the rate of requests is limited too.
+ * - `burstMillis`: an idle job saves up its budget for at most this long, and may then spend it in a burst.
  */
 const BUDGET = { bytesPerMilli: (512 * KIBIBYTE) / 1000, minBytes: 256 * KIBIBYTE, burstMillis: 30_000 };
 /**
@@ -32,13 +36,13 @@ const BUDGET = { bytesPerMilli: (512 * KIBIBYTE) / 1000, minBytes: 256 * KIBIBYT
  * last repair, new fault or election. Faults tend to come in groups, so scrubbing is most frequent just after a fault.
  */
 const REST = { share: 0.1, minMillis: 5000, maxMillis: 6 * 3_600_000 };
-/** Polling intervals: `tiering` for the scribes' disk space while tiering is in use, `other` for everything else. */
+/** Polling intervals. `tiering` applies to the scribes' disk space while tiering is in use, and `other` to the rest. */
 const POLL_MILLIS = { tiering: 250, other: 5000 };
 /** The minimum time between two snapshots that are requested because of faults. Snapshots are expensive. */
 const ORDER_MILLIS = 30_000;
 /**
- * If at least this many live data blobs are missing from the archive, `#forgetReturned` lists the store to see whether
- * they are back. If fewer are missing, each is read instead.
+ * If at least this many live data blobs are missing from the archive, one listing of the store checks whether they are
+ * back (`#forgetReturned`). If fewer are missing, each is checked by reading it.
  */
 const MANY_DATA_BLOBS = 16;
 const VERIFICATION = { tries: 8, pauseMillis: 1000 };
@@ -60,9 +64,9 @@ export class ArchiveMaintenance {
   /** The live data blobs that the archive should have, by id, each with its size in bytes if known. */
   #archived = new Map<number, number | undefined>();
   /**
-   * The data blobs that will be added to `#archived` once the archive has the log up to `index`. They are the live data
-   * blobs that were complete when `index` was the commit index. The uploader stores data blobs before the entries that
-   * need them, so by then the archive should have them all.
+   * The live data blobs that were complete when the commit index was `index`. They are added to `#archived` once the
+   * archive has the log up to `index`. By then the archive should have them all, because a data blob is uploaded before
+   * the entries that need it.
    */
   #awaited: { readonly index: Index; readonly ids: ReadonlySet<number> } | null = null;
   /** The ids of the live data blobs of which neither the archive nor any scribe has a good copy. */
@@ -148,19 +152,20 @@ export class ArchiveMaintenance {
   }
 
   /**
-   * Checks and, if possible, repairs a snapshot's bundle. If the bundle is lost, the snapshot is still uploaded,
-   * because a worker can supply the code. But the snapshot does not count as archived until the bundle is back.
+   * Checks the archive's copy of a snapshot's bundle, and repairs it if possible. A lost bundle does not stop the
+   * upload of the snapshot, because a worker can supply the code for a restore. But the snapshot does not count as
+   * archived until the bundle is back.
    */
   examineCode(snapshot: Snapshot): Promise<void> {
     return this.#scrubber.codeOf(snapshot);
   }
 
   /**
-   * Uploads the lost archive segment `key` again, and nothing else. This is tried only if the segment before it still
-   * exists. Resolves with whether the segment is back.
+   * Uploads the lost archive segment `key` again, and nothing else. This is tried only if the preceding segment still
+   * exists. Resolves with whether the lost segment is back.
    *
-   * After a result of false, the uploader falls back on uploading all entries from the lost segment on. That is worse,
-   * because it leaves a gap if the scribes have since deleted data blobs that those entries need.
+   * If it is not, the caller falls back on uploading all entries from the lost segment on. That fallback is worse: it
+   * leaves a gap if the scribes have since deleted data blobs that those entries need.
    */
   async repairAlone(key: string): Promise<boolean> {
     const { archive, signal } = this.#parts;
@@ -173,9 +178,10 @@ export class ArchiveMaintenance {
   }
 
   /**
-   * Verifies that the archive has good copies of these data blobs, for `ColdTier.verify`. It retries for a few seconds,
-   * because tiering may be moving the data blobs. A new leader also needs time to get answers from the store and from
-   * the other workers.
+   * Implements `ColdTier.verify`: verifies that the archive has good copies of these data blobs. Retries for a few
+   * seconds, because a failure may be temporary:
+   * - Tiering may be moving the data blobs.
+   * - A new leader may not yet know that it is the archive's writer, and that every worker can read the archive.
    */
   async verify(ids: readonly number[]): Promise<void> {
     const { worker, scribes, signal } = this.#parts;
@@ -312,8 +318,10 @@ export class ArchiveMaintenance {
 
   /**
    * Adds the data blobs that are already in the store to `#archived`, even if their log entries are not archived yet.
-   * Waiting for those entries could deadlock on a full disk: archiving them may have to wait for a snapshot, and the
-   * snapshot needs disk space. The scribes can free that space only by deleting data blobs that count as archived.
+   * Waiting for those entries could deadlock on a full disk:
+   * 1. Archiving the entries may have to wait for a snapshot.
+   * 2. The snapshot needs disk space.
+   * 3. The scribes can free that space only by deleting data blobs that are in `#archived`.
    */
   async #noteUploaded({ live, open, sizes }: LiveDataBlobs): Promise<void> {
     const { archive, signal } = this.#parts;

@@ -16,9 +16,10 @@ import type { ArchiveStatus } from './status.ts';
 /** The option `archive` of a worker. */
 export interface ArchiveOptions {
   /**
-   * `s3://BUCKET/PREFIX`, or a folder that all workers share. The leader writes this URL into the log if the cluster
-   * has never had an archive. From then on the URL in the log applies, and `scriptorium archive set` changes it. A
-   * bucket needs the package `@aws-sdk/client-s3`.
+   * `s3://BUCKET/PREFIX`, or a folder that all workers share. A bucket needs the package `@aws-sdk/client-s3`.
+   *
+   * The leader writes this URL into the log if the cluster has never had an archive. From then on, the URL in the log
+   * applies. To change that URL, use `scriptorium archive set`.
    * @defaultValue the URL in the log
    */
   readonly url?: string | undefined;

@@ -1,6 +1,6 @@
 /**
- * Uploads the data blobs and bundles that a snapshot or a segment (an archive object with consecutive log entries)
- * refers to. The uploader writes the segment or snapshot only afterwards, so everything in the archive can be restored.
+ * Uploads the prerequisites of a snapshot or an archive segment: the data blobs and bundles that it refers to. The
+ * uploader writes the snapshot or segment only after its prerequisites, so everything in the archive can be restored.
  *
  * The hard part is to know which data blobs are needed, because only the state machine understands the commands. A data
  * blob goes through up to three stages:
@@ -103,9 +103,8 @@ export class Prerequisites {
    * Fetches a catalog, and updates the table with the data blobs that were committed up to `index`. Calls run one at a
    * time.
    *
-   * @param upgradedAt An entry at which the state machine already runs the same code as at `index`, with no code
-   *   upgrade in between. The worker first waits until it has applied this entry, because the catalog must come from
-   *   that code.
+   * @param upgradedAt Any entry such that no code upgrade lies between it and `index`. The worker first waits until it
+   *   has applied this entry, because the catalog must come from the code that is in force at `index`.
    */
   #learn(upgradedAt: Index, index: Index): Promise<void> {
     const { worker, scribes, since } = this.#parts;
@@ -116,8 +115,9 @@ export class Prerequisites {
       const known = table.through;
       if (!table.hasUnnoted(catalog)) return table.learn(catalog, []);
       // A data blob that has already died is missing from the catalog, but an earlier entry may still need it. So ask
-      // the scribes which data blobs they hold. A scribe's list counts only if the scribe cannot have deleted one that
-      // the archive needs. The callback checks that with `deleted`, the catalog by which the scribe deletes data blobs.
+      // the scribes which data blobs they hold. Scribes delete dead data blobs, each according to its own catalog
+      // (`deleted`). The callback returns true if that catalog cannot have let a scribe delete one that is still needed
+      // for the archive.
       const found = await scribes.dataBlobIds((deleted) => deleted.index <= since() || !table.hasUnnoted(deleted));
       this.#table.learn(catalog, [...found, ...catalog.live, ...(known === 0 ? this.#dataBlobs : [])]);
     };
@@ -164,8 +164,8 @@ const NEVER = Number.POSITIVE_INFINITY;
 /**
  * The known lifetime of one data blob. Its id is the index of the entry that opened it.
  *
- * Only the segment whose entries commit the data blob needs it. A segment that merely adds out-of-line values to the
- * data blob does not, because that segment contains the values itself.
+ * A segment needs the data blob only if one of its entries commits the data blob. Entries that merely add out-of-line
+ * values to the data blob do not count, because their segment contains those values itself.
  */
 interface DataBlob {
   readonly id: number;
@@ -199,7 +199,7 @@ export class DataBlobTable {
     return this.#open.some((id) => id <= index);
   }
 
-  /** Returns whether, according to the catalog, a data blob that this table lacks may have been closed. */
+  /** Returns whether the catalog suggests that there are closed data blobs which this table does not know yet. */
   hasUnnoted({ through, open }: DataBlobCatalog): boolean {
     return through > this.#through || this.#open.some((id) => id <= through && !open.includes(id));
   }
@@ -215,8 +215,9 @@ export class DataBlobTable {
       .filter((id) => isNew(id) && !catalog.open.includes(id))
       .sort((one, other) => one - other);
     for (const [position, id] of added.entries()) {
-      // The data blob was committed by the catalog's index, or never. There may be a tighter bound: a data blob can no
-      // longer be committed once MAX_LATER_DATA_BLOBS later ones were opened. An id is the index of the opening entry.
+      // The data blob was committed at or before `catalog.index`, or never. There may be a tighter bound: a data blob
+      // can no longer be committed once MAX_LATER_DATA_BLOBS later ones were opened. The id of the last of those is the
+      // index at which that happened.
       const committedBy = Math.min(catalog.index, added[position + MAX_LATER_DATA_BLOBS] ?? NEVER);
       this.#dataBlobs.push({ id, committedBy, deadFrom: NEVER });
     }

@@ -69,7 +69,7 @@ export interface ArchiveStatus {
   readonly progress?: ArchiveProgress;
   /** Whether this worker's latest test of the store succeeded. Present only if `progress` is absent. */
   readonly isReachable?: boolean;
-  /** The ids of data blobs that this worker recently found damaged or missing. The leader checks them first. */
+  /** The ids of data blobs that this worker recently found damaged or missing. The leader scrubs these first. */
   readonly suspects?: readonly number[];
 }
 

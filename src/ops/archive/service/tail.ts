@@ -1,7 +1,7 @@
 /**
- * Buffers the newest committed batches on the leader, and groups them into segments: the objects in which the archive
- * stores the log. This saves the uploader from reading the log back from the scribes. The batches are copied, because
- * the leader reuses their memory.
+ * Buffers the newest committed batches on the leader, so that the archive's uploader need not read them back from the
+ * scribes. The batches are copied, because the leader reuses their memory. They are handed out in segments, and each
+ * segment becomes one object of the archive.
  *
  * The buffer never delays a client's write. When it is full, it drops its contents, and the uploader reads those
  * entries from the scribes instead.

@@ -1,11 +1,12 @@
 /**
  * The leader's part of tiering: moves data blobs between the scribes' disks and the archive.
  *
- * Each scribe reports how many bytes of data blobs it wants to delete, or how many it has room to take back. Scribes
- * have neither the archive store's credentials nor the encryption key, so the leader does the work. To evict a data
- * blob, the leader verifies the archive's copy, and then allows the scribe to delete its own copy. An earlier
- * verification never counts: the leader verifies again before every deletion. The leader also copies data blobs that no
- * scribe has from the archive back to the scribes.
+ * Each scribe reports how many bytes of data blobs it wants to delete, or how many it has room to take back. The leader
+ * does the work, because scribes have neither the archive store's credentials nor the encryption key:
+ *
+ * - It evicts data blobs: it verifies the archive's copy, and then allows the scribe to delete its own copy. An earlier
+ *   verification never counts, so the leader verifies again before every deletion.
+ * - It brings data blobs back from the archive to the scribes, if no scribe has a copy.
  *
  * Terms used in this file:
  *
@@ -35,16 +36,13 @@ import { dataBlobKey } from '../format/names.ts';
 import type { Scrubber } from '../scrub/scrubber.ts';
 
 /**
- * The most data that one round moves. Small steps free space soon, and keep the time short between the verification of
+ * The most data that one round moves. Small rounds free space sooner, and shorten the time between the verification of
  * a data blob and its deletion.
  */
 const STEP = { dataBlobs: 64, bytes: 256 * 1024 * 1024 };
 /** A verification holds two copies of a data blob in memory, so few run concurrently. */
 const VERIFICATIONS_AT_ONCE = 2;
-/**
- * Before an eviction, the leader checks that the store is still the one that received the earlier evictions. It looks
- * up at most this many of the evicted data blobs, and takes the store for the wrong one if it finds none of them.
- */
+/** The most data blobs that `#checkSameStore` looks up in the store. */
 const SAMPLED_DATA_BLOBS = 16;
 
 export interface TieringParts {
@@ -60,7 +58,7 @@ export interface TieringParts {
    * would delete the data blobs of this cluster.
    */
   holdsWriterLock(): Promise<boolean>;
-  /** Resolves with whether every worker can read the archive. If not, it may also reject with the reason. */
+  /** Resolves with true if every worker can read the archive. Otherwise resolves with false, or rejects to say why. */
   mayEvict(): Promise<boolean>;
 }
 
@@ -87,7 +85,7 @@ export class TieringRound {
   readonly #errors: unknown[] = [];
   #hasMoved = false;
 
-  /** The keys of `archived` are the ids of the live data blobs that the archive should have. */
+  /** @param archived - Its keys are the ids of the live data blobs that count as archived. */
   constructor(
     parts: TieringParts,
     catalog: LiveDataBlobs,
@@ -139,8 +137,9 @@ export class TieringRound {
     const { worker, scribes } = this.#parts;
     if (!worker.configuration().archive?.tiering || this.#catalog.sizes === undefined) return;
     const isWarm = (id: number): boolean => id > this.#coldThrough;
-    // The cold mark must stay below `end`. That is the first data blob which is not archived, or is warm and `open`:
-    // the state does not need it yet, but later commands may refer to it.
+    // The cold mark must stay below `end`, the first data blob that must not become cold. There are two such kinds:
+    // - a warm data blob that is `open`, which means that the state does not need it yet, but later commands may;
+    // - a live data blob that is not archived.
     const end = Math.min(
       ...this.#catalog.open.filter(isWarm),
       this.#live.find((id) => !this.#archived.has(id)) ?? Infinity,
@@ -168,8 +167,8 @@ export class TieringRound {
   }
 
   /**
-   * Returns whether the store can be trusted with the only copy of a data blob. If not, it may also reject with the
-   * reason.
+   * Resolves with true if the store can be trusted with the only copy of a data blob. Otherwise resolves with false, or
+   * rejects to say why.
    */
   async #isStoreTrusted(): Promise<boolean> {
     const { holdsWriterLock, mayEvict } = this.#parts;
@@ -231,7 +230,7 @@ export class TieringRound {
     }
   }
 
-  /** Ignores a read error if the data blob is no longer needed. It may have been compacted or trimmed in this round. */
+  /** Ignores a read error if the data blob is no longer live, as after a compaction or a trim during this round. */
   async #nothingIfDead(id: number, error: unknown): Promise<[]> {
     const { liveDataBlobs, commitIndex } = this.#parts.worker;
     const catalog = await liveDataBlobs(commitIndex());
@@ -289,8 +288,8 @@ export class TieringRound {
     const { worker, setting, signal } = this.#parts;
     signal.throwIfAborted();
     if (through === 0 && this.#coldThrough === 0) return false;
-    // Request the mark even if the current configuration already has it. That configuration may not be committed yet,
-    // and scribes may delete data blobs only under a committed mark. A successful request shows that it is committed.
+    // Request the mark even if the current configuration already has it, because that configuration may not be
+    // committed yet. Scribes may delete data blobs only once the mark is committed, which a successful request proves.
     return await worker.markCold(setting, through).then(
       () => true,
       (error: ScriptoriumError) => (error.code === 'CHANGE_REFUSED' ? false : Promise.reject(error)),

@@ -44,9 +44,8 @@ const PRUNE_MILLIS = { first: 60_000, next: 3_600_000 };
  */
 export const SNAPSHOT_SEGMENTS = 4000;
 /**
- * A large snapshot is costlier to take, and so is requested less often. A snapshot is archived in parts of 8 MiB, and
- * the uploader waits for at least this many segments per part of the previous snapshot. For example, after a snapshot
- * of 80 MiB it waits for 10,000 segments.
+ * A large snapshot is costlier to take, and so is requested less often. For each 8 MiB part of the previous snapshot,
+ * the uploader waits for at least this many segments. For example, after 80 MiB it waits for 10,000 segments.
  */
 const SEGMENTS_FOR_PART = 1000;
 const MAX_GAPS = 16;
@@ -93,7 +92,7 @@ export class Uploader {
   #orderAt = 0;
   /** Timestamp of the last archived entry. */
   #lastMillis = 0;
-  /** When the wait for the next snapshot began (see `#snapshotIfDue`): normally the timestamp of the newest one. */
+  /** The start of the wait for the next snapshot (see `#snapshotIfDue`). Normally the newest snapshot's timestamp. */
   #snapshotMillis: number | null = null;
   #pruneAt = systemClock.now() + PRUNE_MILLIS.first;
   #onAdvance: () => void = () => {};
@@ -228,8 +227,8 @@ export class Uploader {
     this.#snapshotParts = end.snapshot?.parts ?? 0;
     this.#snapshotMillis = end.startMillis;
     this.#index = end.id.index;
-    // The scribes have dropped data after `#lostAfter`. If the archive still ends at or before that index, resume at a
-    // snapshot. It may end later by now, because another leader may have uploaded that data.
+    // The scribes have dropped data after `#lostAfter`. Unless another leader has meanwhile archived entries beyond
+    // that index, resume at a snapshot.
     if (end.id.index <= this.#lostAfter) return await this.#beginAtSnapshot(archive, end, signal);
     return [this.#newRun(archive, end, 0, signal), end.id];
   }
@@ -403,8 +402,8 @@ export class Uploader {
   }
 
   /**
-   * Requests a snapshot after a day of writes, or after many segments. A slowly growing log rarely triggers a snapshot
-   * automatically. But without a new snapshot, retention can delete nothing, and restores take ever longer.
+   * Requests a snapshot after a day of writes, or after many segments. Without new snapshots, retention can delete
+   * nothing and restores take ever longer, and a slowly growing log rarely triggers a snapshot by itself.
    */
   async #snapshotIfDue(): Promise<void> {
     const millis = this.#lastMillis - (this.#snapshotMillis ?? this.#lastMillis);

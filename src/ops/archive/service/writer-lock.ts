@@ -6,14 +6,14 @@
  * 1. A leader writes only if the newest objects in the archive match its own log. To check that, it runs a "scan": it
  *    lists the new segments and snapshots, and compares the last entry of each with its log. An object that does not
  *    match is called "foreign".
- * 2. A leader writes only while the object called the writer lock contains its incarnation. It rereads the lock every
- *    second.
- * 3. A leader that overwrites another leader's lock waits before it writes anything else. If the previous holder is
- *    still running, it takes the lock back during that wait. It then appends a random entry to its own log, and
- *    archives that entry. The newcomer's log can never contain that entry, so rule 1 keeps it out from then on.
+ * 2. The writer lock is an object that contains the incarnation (the random id) of one leader. Only that leader, the
+ *    "holder", may write. It rereads the lock every second.
+ * 3. A newcomer that overwrites the lock waits before it writes anything else. If the previous holder is still running,
+ *    the holder takes the lock back during that wait, appends a random entry to its own log, and archives that entry.
+ *    The newcomer's log can never contain that entry, so rule 1 keeps the newcomer out from then on.
  *
- * Safety does not depend on timing, which decides only which cluster wins. If both clusters ever write, both detect it,
- * and readers of the archive refuse objects that contradict each other.
+ * Timing decides only which cluster wins. Safety does not depend on it: if both clusters ever write, each detects the
+ * other's objects, and readers of the archive refuse objects that contradict each other.
  */
 
 import type { AlarmKind, Alarms } from '../../../base/alarms/alarms.ts';
@@ -49,8 +49,8 @@ const SCAN_MILLIS = 5000;
 /** Listing a large folder is slow, so scans are spaced to take at most this share of the time. */
 const SCAN_SHARE = 0.02;
 /**
- * A scan compares only this many of the newest segments, and of the newest snapshots. That suffices, because two logs
- * that have diverged never match again.
+ * A scan compares only this many of the newest segments, and as many of the newest snapshots. Older objects need no
+ * check: two logs that have diverged never match again, so a divergence also shows in the newest objects.
  */
 const COMPARED_OBJECTS = 4;
 
@@ -82,18 +82,18 @@ export class WriterLock {
   #confirming: Promise<void> | null = null;
   #scanAt = 0;
   /**
-   * The log indexes at which the next scan and the scan after it begin. So each range is scanned twice, because a rival
-   * may write objects at indexes that this leader has already passed.
+   * The log indexes at which the next two scans begin. A scan begins where the scan before last ended, so each range is
+   * scanned twice. The reason is that a rival may write objects at indexes that this leader has already passed.
    */
   #scanFrom: [Index, Index] = [0, 0];
   /** The objects in the scanned range that this leader has written or compared. Maps each key to its last log index. */
   readonly #known = new Map<string, Index>();
-  /** A foreign object that a scan has found. It blocks writing until it is deleted, even after scans have passed it. */
+  /** A foreign object that a scan has found. Writing is refused until that object is deleted from the archive. */
   #foreign: Name | null = null;
 
   /**
-   * @param archive - A connection for the lock's own requests. The leader's other connection calls `beforeWrite` before
-   * each write. This one must not, because it has to write the lock before the lock is held.
+   * @param archive - A separate connection to the archive, for the lock's own requests. Unlike the connection that
+   * archives the log, it must not call `beforeWrite`, which would refuse the very write that takes the lock.
    * @param signal - Aborting it closes `archive`.
    */
   constructor(worker: BuiltInContext, scribes: StoredHistory, archive: Archive, signal: AbortSignal) {
@@ -113,8 +113,8 @@ export class WriterLock {
     if (this.#wasRefused) await sleep(REFUSED_MILLIS, this.#signal);
     this.#scanFrom = [end, end];
     await this.#scan();
-    // Try twice, because the first attempt can fail without a running rival. The store may carry out the previous
-    // leader's last write of the lock late, which looks as if that leader had taken the lock back.
+    // Try twice, because the first attempt can fail without a running rival. If the store delays the previous leader's
+    // last write of the lock, that write can overwrite this leader's, which looks as if a rival took the lock back.
     this.#isHeld ||= (await this.#tryTake()) || (await this.#tryTakeAgain());
     if (!this.#isHeld) throw this.#refusal('another cluster with the same id is writing to the archive');
     await this.confirm();
@@ -246,8 +246,9 @@ export class WriterLock {
     const own = await this.#scribes.batchAt(index, this.#signal);
     if (own !== null)
       return own.term === term && own.timestampMillis === millis && Buffer.compare(own.bytes, bytes ?? own.bytes) === 0;
-    // The scribes have dropped this part of the log. Accept the entry unless one of their snapshots contradicts it. A
-    // snapshot at the same index must have the same term and timestamp, and a later one must not have a lower term.
+    // The scribes have dropped this part of the log. Accept the entry unless one of their snapshots contradicts it:
+    // - A snapshot at the entry's index must have the entry's term and timestamp.
+    // - A snapshot at a higher index must have at least the entry's term.
     return (await this.#scribes.snapshots()).every(({ id, timestampMillis }) =>
       id.index === index ? id.term === term && timestampMillis === millis : id.index < index || id.term >= term,
     );
@@ -265,8 +266,8 @@ export class WriterLock {
  * Returns whether the leader with this incarnation holds the writer lock. Rejects with STORE_FAILED if the store fails.
  *
  * If the leader does not hold the lock, a copy of the cluster may be writing to the archive, and may use the same ids
- * for different data blobs. The caller must then not assume that a data blob in the archive is its own cluster's,
- * unless that data blob is cold.
+ * for different data blobs. The caller may then trust an archived data blob only if its own cluster has marked that
+ * data blob as cold, which means that the archived copy was verified.
  */
 export const isLockedBy = async (archive: Archive, leader: string | null): Promise<boolean> =>
   (await holderOf(archive)) === leader;

@@ -1,7 +1,7 @@
 /**
  * Writes and fsyncs new files for an archive that is kept in a folder. Large files bypass the page cache (O_DIRECT) if
- * the file system allows it. They are not read again soon, and filling the page cache would cost more processor time
- * than all the rest of archiving.
+ * the file system allows it. Caching would not help, because the files are not read again soon, and it would cost more
+ * processor time than all the rest of archiving.
  */
 import { constants } from 'node:fs';
 import { open, rm, writeFile } from 'node:fs/promises';

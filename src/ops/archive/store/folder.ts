@@ -14,8 +14,8 @@ import { type ByteRange, type Store, type StoredObject, type StoreOptions, UNFIN
 
 const NAMES_PER_READ = 256;
 /**
- * The number of files that a listing passes to `stat` under one deadline. Each `stat` takes a turn of the event loop.
- * On a busy worker, a larger group would miss its deadline and delay other requests to the store.
+ * A listing calls `stat` on its files in groups of this size, and each group has one deadline. Each `stat` takes a turn
+ * of the event loop. So on a busy worker, a larger group would miss its deadline and delay other requests to the store.
  */
 const PAGE_KEYS = 16;
 /**
@@ -140,9 +140,8 @@ export class FolderStore implements Store {
    * it may not have fsynced them.
    */
   async #makeDirectory(path: string): Promise<void> {
-    // If a directory that was seen before is gone, the network share is probably unmounted. A directory created now
-    // would be on the local disk, under the mount point. So never recreate a known directory, and before creating a new
-    // one, check that the first known directory still exists.
+    // If a network share is unmounted, its directories vanish, and `mkdir` would recreate them on the local disk. So
+    // never create a known directory again. Before creating a new one, check that a known directory still exists.
     if (this.#durable.has(path)) return;
     const [known] = this.#durable;
     if (known !== undefined) await stat(known);

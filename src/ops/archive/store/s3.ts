@@ -57,8 +57,8 @@ export class S3Store implements Store {
   }
 
   /**
-   * Returns the size of an object. It uses GET instead of HEAD, because only a response body distinguishes a missing
-   * object from a missing bucket.
+   * Returns the size of an object. Uses GET, because the response to HEAD has no body, and only the body tells a
+   * missing object from a missing bucket.
    */
   async size(key: string, signal?: AbortSignal): Promise<number | null> {
     return (await this.#get(key, { offset: 0, length: 1 }, signal))?.size ?? null;

@@ -134,10 +134,10 @@ async function chooseSnapshot(
 /**
  * Reads a data blob from the scribes or from the cluster's archive, and falls back to the other source if that is safe.
  *
- * A data blob is cold if the archive has a verified copy. It is then read from the archive first, because scribes may
- * delete their copies. A quorum of scribes stored the whole blob, but a scribe outside that quorum may lack the last
- * bytes without knowing it. So the scribes are a safe fallback only if so many still have a copy that one of them must
- * belong to that quorum. With 3 scribes and a quorum of 2, that takes 2 copies.
+ * A cold data blob, which has a verified copy in the archive, is read from the archive first, because scribes may
+ * delete their copies. Only a quorum of scribes is sure to have stored the whole blob. Any other scribe may lack the
+ * last bytes without knowing it. So the scribes are a safe fallback only if they have enough copies that one must be on
+ * a scribe of that quorum. With 3 scribes and a quorum of 2, that takes 2 copies.
  *
  * A data blob that is not cold is read from the scribes first. The archive is a safe fallback only if this cluster's
  * leader holds the archive's writer lock. Otherwise a clone of this cluster may be writing to the archive, and may have

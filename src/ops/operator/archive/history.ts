@@ -42,7 +42,7 @@ export async function historyFrom(
 
 /**
  * Returns the longest history that ends at `until` and contains no code upgrade, so that one version of the state
- * machine can replay it. To find its start, this reads the log backwards, one generation at a time.
+ * machine can replay it. The start of that history is found by reading the generations from the newest to the oldest.
  *
  * Rejects with SNAPSHOT_REFUSED if no snapshot follows the last code upgrade. Rejects with BAD_OPTION, RANGE_GONE,
  * CORRUPT, WRONG_KEY or STORE_FAILED if the archive cannot supply the history.

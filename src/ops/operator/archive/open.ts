@@ -82,8 +82,8 @@ async function choose(store: Store, found: readonly string[], wanted: string | u
 }
 
 /**
- * Wraps a store so that reads, writes and listings are retried. The method `folders` is not retried: it makes the first
- * request to the store, and a wrong URL or wrong credentials should be reported immediately.
+ * Wraps a store so that reads, writes and listings are retried. The method `folders` is not retried, because it is the
+ * first one that `openArchive` uses, and a wrong URL or wrong credentials should be reported immediately.
  */
 function withRetries(store: Store): Store {
   return {

@@ -27,8 +27,8 @@ export async function repairArchive(
   const { status } = await findLeader(contacts);
   const { configuration } = status;
   const index = archiveStats(status)?.progress?.index ?? null;
-  // Only the cluster that holds the writer lock may repair. A clone of that cluster has the same id, but must not write
-  // to the archive.
+  // Only the cluster that holds the archive's writer lock may repair. Comparing cluster ids would not be enough: a
+  // clone of that cluster has the same id, but must not write to the archive.
   if (index === null || !(await isLockedBy(archive, status.incarnation)))
     throw new ScriptoriumError(
       'CHANGE_REFUSED',

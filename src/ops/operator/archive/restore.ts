@@ -8,8 +8,8 @@
  * If the scribes are on several hosts, the first host makes all decisions and records them in the cluster file. The
  * other hosts restore with that file, and so produce an identical log.
  *
- * Data blobs normally go to the new scribes. If they are too large for the disks and tiering is on, they go to the new
- * cluster's own archive instead. That is called a cold restore.
+ * Data blobs normally go to the new scribes. In a "cold restore", they go to the new cluster's own archive instead.
+ * This happens if they are too large for the disks and the new cluster has tiering on.
  *
  * This folder holds the operator's tools for archives, built on src/ops/archive. route.ts chooses and reads the objects
  * that lead to a moment, and overlaps.ts detects conflicting histories. verify.ts, repair.ts and export.ts implement
@@ -138,9 +138,9 @@ interface Parts {
  * `scriptorium skip` appends a skip entry, which tells workers to ignore an earlier poison entry. If the restored log
  * had the poison entry without its skip entry, the new state machines would crash again.
  *
- * The search runs from `index` to the next snapshot. A worker could make that snapshot only after it had skipped all
- * earlier poison entries. Unreadable archive segments are ignored. If a skip entry is missed that way, the new cluster
- * stops before the poison entry, and the operator must run `scriptorium skip` again.
+ * The search can end at the next snapshot, because the worker that made it must have skipped all earlier poison
+ * entries. Unreadable archive segments are ignored. If one of them holds a skip entry, the new cluster stops before the
+ * poison entry, and the operator must run `scriptorium skip` again.
  */
 async function lateSkips(
   archive: Archive,
@@ -150,8 +150,8 @@ async function lateSkips(
   signal?: AbortSignal,
 ): Promise<Index[]> {
   const end = snapshots.find((name) => name.index >= index)?.index ?? Number.POSITIVE_INFINITY;
-  // Also read the archive segment just after that snapshot. A worker can skip a poison entry before it has applied the
-  // log up to the skip entry, so the snapshot may lie between the two entries.
+  // Also read the archive segment just after that snapshot. A worker can obey a skip entry before it has applied the
+  // log that far, so the snapshot may lie between the poison entry and its skip entry.
   const names = coverAfter(segments, index).filter(({ firstIndex }) => firstIndex <= end + 1);
   const skipped = new Set<Index>();
   let done = 0;
@@ -167,9 +167,9 @@ async function lateSkips(
 /**
  * Returns points near the end of the old archive. The new cluster's index jump must lead beyond all of them.
  *
- * The exact end is not needed. Every jump is at least MIN_JUMP long, so a jump from the newest snapshot also leads
- * beyond the entries that closely follow that snapshot. This function therefore lists only the archive segments that
- * end at least MIN_JUMP after the snapshot. They exist if the old cluster has made an index jump of its own.
+ * The newest snapshot is usually near enough: a jump from there is at least MIN_JUMP long, and so passes the entries
+ * that follow the snapshot. The exception is an index jump that the old cluster made after that snapshot. To find one,
+ * this function lists the archive segments that end at least MIN_JUMP after the snapshot.
  */
 async function endsOf(
   archive: Archive,
@@ -185,9 +185,10 @@ async function endsOf(
 }
 
 /**
- * Returns the total size of the data blobs that a restore from a snapshot needs: those in `live` with ids up to
- * `through`, and all data blobs with higher ids up to `end`. The first group is looked up one by one, because a listing
- * of that range could include years of dead data blobs.
+ * Returns the total size of the data blobs that a restore from a snapshot needs. They form two groups:
+ * - Ids up to `through`: only the data blobs in `live`. They are looked up one by one, because a listing could include
+ *   years of dead data blobs.
+ * - Higher ids, up to `end`: all data blobs.
  */
 async function dataBlobBytes(archive: Archive, { live, through }: SnapshotDataBlobs, end: Index, signal?: AbortSignal) {
   let sum = 0;
@@ -324,16 +325,16 @@ class RestoreAttempt {
   /**
    * In a cold restore, adds a batch's out-of-line value to the data blob that is being rebuilt for the new archive.
    *
-   * The newest out-of-line values may be only in the old archive's log, and not yet in any of its data blobs. Copying
-   * the log does not preserve them: in a cold restore their data blobs count as cold, and the new scribes ignore values
-   * that belong to cold data blobs.
+   * The old archive may have the newest out-of-line values only in its log, and not yet in a data blob. Copying the log
+   * does not preserve these values. A cold restore marks all restored data blobs as cold, and the new scribes ignore
+   * values that belong to a cold data blob.
    */
   async #gatherOutOfLineValue({ kind, place, bytes }: Batch): Promise<void> {
     if (kind !== 'outOfLineValue' || place === undefined || place.length === 0) return;
     if (place.dataBlob !== this.#open?.id) await this.#putOpenDataBlob();
-    // The copied log may lack the first values of this data blob, so fill their place with zeros. The zeros are never
-    // read: if the snapshot needs those values, the whole data blob was already copied from the old archive, and
-    // `#putOpenDataBlob` discards the rebuilt one.
+    // The copied log may begin in the middle of this data blob, so put zeros in place of the earlier values. The zeros
+    // are never read. If the snapshot needs those values, the whole data blob was already copied from the old archive,
+    // and `#putOpenDataBlob` discards the rebuilt blob.
     this.#open ??= { id: place.dataBlob, parts: [Buffer.alloc(place.offset)] };
     this.#open.parts.push(Buffer.from(bytes.subarray(STUB_BYTES, STUB_BYTES + place.length)));
   }

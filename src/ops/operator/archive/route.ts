@@ -3,7 +3,7 @@
  * with log entries) after it. It ends at the "moment" (`until`), which is the log index or time to restore to.
  *
  * If an object turns out to be damaged, the route is planned again without that object. If no other objects have the
- * same data, the route fails. It never silently ends before the moment.
+ * same data, the route fails. A route never silently stops short of the moment.
  */
 
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
@@ -128,7 +128,8 @@ export class Route {
     if (first === undefined) return batches;
     if (first.firstIndex !== last.index + 1 || first.term < last.term)
       return new ScriptoriumError('CORRUPT', `the batch at ${first.firstIndex} does not follow entry ${last.index}`);
-    // A data blob's id is the index of the entry that opened it. Batches that end at `end` thus need no higher id.
+    // A data blob's id is the index of the entry that opened it. So these batches need no data blob with an id above
+    // their last index.
     const end = lastIndex(batches.at(-1)!);
     return (await takeDataBlobs?.(segment.dataBlobs.filter((id) => id <= end))) ?? batches;
   }

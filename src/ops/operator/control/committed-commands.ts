@@ -3,10 +3,10 @@
  * elsewhere. It runs in the caller's process, and reads from the scribes and the archive.
  *
  * Reading the log is not enough. A call that a client has retried can be in the log twice, and only one of the two
- * entries takes effect. Workers detect such repeats with their table of client sessions. So the feed runs the same
- * session code as a worker (see `CommandReader`). To start in the middle of the log, the feed must first load that
- * table from a snapshot. The class `Feed` chooses the starting point, and chooses a new one if the scribes drop entries
- * that the feed still needs.
+ * entries takes effect. Workers detect such repeats with their table of client sessions, and the feed does the same
+ * (see `CommandReader`). To start in the middle of the log, the feed must first load that table from a snapshot.
+ *
+ * The class `Feed` chooses the starting point. It chooses again if the scribes drop entries that the feed still needs.
  */
 
 import { pause } from '../../../base/clock.ts';
@@ -153,7 +153,7 @@ export async function* committedCommands(options: CommittedOptions): AsyncGenera
 
 /** The point at which the feed starts reading. */
 interface Beginning {
-  /** A reader whose table of client sessions is that of the entry `reader.last`. Reading starts after that entry. */
+  /** A reader that has the table of client sessions as of the entry `reader.last`. Reading starts after that entry. */
   readonly reader: CommandReader;
   /** The snapshot to pass to `onSnapshot` if wanted commands were dropped; otherwise null. */
   readonly replacement: CommittedSnapshot | null;
@@ -206,8 +206,8 @@ class Feed {
       if (beginning === null) return;
       this.#peers.keepOnly([]);
       const { reader, replacement } = beginning;
-      // After `onSnapshot`, the caller needs every command after the snapshot. If the reachable scribes have only an
-      // old snapshot, this includes commands that the caller has been given before.
+      // `onSnapshot` replaces the caller's data, so the caller then needs every command after the snapshot. If the
+      // snapshot is old, the feed therefore yields some commands a second time.
       this.#from = Math.max(replacement === null ? (this.#from ?? 0) : 0, reader.last.index + 1);
       if (replacement !== null) {
         this.#knownIndex = 0;
@@ -255,9 +255,9 @@ class Feed {
   }
 
   /**
-   * Tries to start from a snapshot that already includes the entry `from`. The entries from `from` to the snapshot's
-   * last entry are then skipped. That is harmless if they are all entries such as state hashes, which the feed does not
-   * yield. Returns null if one of them may be a command, or if the snapshot cannot be read.
+   * Tries to start from a snapshot that already includes the entry `from`. This skips the entries from `from` up to the
+   * snapshot's last entry, which is harmless if none of them is a command. Returns null if one of them may be a
+   * command, or if the snapshot cannot be read.
    */
   async #beginAfter(snapshot: Snapshot, scribes: readonly string[], from: Index): Promise<Beginning | null> {
     const { since, signal } = this.#options;
@@ -331,8 +331,9 @@ class Feed {
     if (logStart.index === 0) return { reader, replacement: null };
     const scribes = answers.map(({ address }) => address);
     const snapshots = (await listSnapshots(this.#access, scribes, signal)).map(({ snapshot }) => snapshot);
-    // `earliest` is the index after which every entry is still in some scribe's log. A scribe is left out if its
-    // committed entries end before the log of `furthest` begins, because there would be a gap between the two logs.
+    // `earliest` is the index after which every entry is still in some scribe's log. `furthest` is the scribe that is
+    // furthest ahead. A scribe whose committed entries end before that scribe's log begins would leave a gap, and so
+    // does not count.
     const current = answers.filter(({ status }) => status.commitIndex >= logStart.index);
     const earliest = Math.min(...current.map(({ status }) => status.logStart.index));
     // Find the newest snapshot that lies before the wanted commands, but not before `earliest`.
@@ -370,11 +371,11 @@ class Feed {
 }
 
 /**
- * Returns an error if `batch` marks a restore that has lost the entry `index`; otherwise null.
+ * Returns an error if `batch` marks a restore of the cluster that has lost the entry `index`; otherwise null. `index`
+ * is the last entry that the feed's caller has read.
  *
  * After its last restored entry, a restored cluster skips the indexes that the old cluster may have used. If `index` is
- * one of those, the feed's caller has read that entry from the old cluster. The caller then has commands that are not
- * part of the restored history.
+ * among the skipped indexes, the caller has read entries from the old cluster that the restored history lacks.
  */
 function whyLost(index: Index, { restored, firstIndex }: Batch): ScriptoriumError | null {
   if (restored === undefined || index <= restored.lastIndex || index >= firstIndex) return null;
@@ -429,9 +430,10 @@ class CommandReader {
   }
 
   /**
-   * Loads the table of sessions from the start of a snapshot, and returns the blocks that were read. With `isWhole` it
-   * reads all blocks. Otherwise it stops soon after the end of the table. The table's length is not known in advance,
-   * so it tries to decode the table after 1, 2, 4, 8 … blocks, until that succeeds.
+   * Loads the table of sessions from the start of a snapshot, and returns the blocks that were read.
+   *
+   * @param isWhole If true, all blocks are read. If false, reading stops as soon as the table can be decoded. The
+   * table's length is not known in advance, so decoding is tried after 1, 2, 4, 8 … blocks.
    */
   async restore(snapshot: Snapshot, source: AsyncIterable<Uint8Array>, isWhole: boolean): Promise<Uint8Array[]> {
     const blocks: Uint8Array[] = [];

@@ -15,14 +15,15 @@ import { askEach, scribeIn } from '../../../net/rpc/status-queries.ts';
 import type { Access } from '../../../net/security.ts';
 import type { ScribeStatus } from '../../../net/status/status.ts';
 
-/** Maximum number of attempts. A comparison must start again if a scribe drops entries that it was about to read. */
+/** Maximum number of attempts. The comparison starts again if a scribe drops entries before they have been read. */
 const ATTEMPTS = 5;
 
 interface ComparedScribe {
   readonly address: string;
   /**
-   * `behind`: the log lacks recent entries, which may be normal. `differs`: the log contradicts most other logs, which
-   * is a fault. `refuses`: the scribe has refused the request.
+   * - `behind`: the log lacks recent entries, which may be normal.
+   * - `differs`: the log contradicts most other logs, which is a fault.
+   * - `refuses`: the scribe has refused the request.
    */
   readonly state: 'equal' | 'behind' | 'differs' | 'unreachable' | 'refuses';
   /** Up to this index, the log of this scribe equals the logs of most scribes. 0 if nothing was compared. */
@@ -56,8 +57,8 @@ async function advance(reading: Reading, commitIndex: number): Promise<void> {
   } catch (error) {
     if (!isScriptoriumError(error) || (error.code !== 'UNREACHABLE' && error.code !== 'BEYOND_TAIL')) throw error;
     reading.next = null;
-    // BEYOND_TAIL means that the log does not have the entry `start`. `stateAt` has checked that the log is long
-    // enough, so the log must have a different entry at that index.
+    // BEYOND_TAIL means that the log does not have the entry `start`. The log does reach that index, as `stateAt` has
+    // checked, so it must have a different entry there.
     reading.state = error.code === 'UNREACHABLE' ? 'unreachable' : 'differs';
   }
 }

@@ -20,7 +20,7 @@ import type { History } from './history.ts';
 const READ_BYTES = 1024 * 1024;
 
 /**
- * Passes the history of a scribe that is not running to `use`. The last entries may not have been committed. Rejects
+ * Calls `use` with the history in a stopped scribe's directory. The last entries may not have been committed. Rejects
  * with CORRUPT if the start of the log was dropped and the snapshot cannot be read.
  */
 export const withDirectoryHistory = <T>(
@@ -55,9 +55,9 @@ export interface ArchiveReading {
 }
 
 /**
- * Passes the committed history of a running cluster to `use`. Entries that the scribes have dropped come from the
- * archive, if there is one. If the scribes drop entries before they were read, reading fails with RANGE_GONE. Rejects
- * with UNREACHABLE if no scribe answers at `addresses`.
+ * Calls `use` with the committed history of a running cluster. Entries that the scribes have dropped come from the
+ * archive, if there is one. If the scribes drop further entries before `use` has read them, reading fails with
+ * RANGE_GONE. Rejects with UNREACHABLE if no scribe answers at `addresses`.
  */
 export async function withClusterHistory<T>(
   access: Access,

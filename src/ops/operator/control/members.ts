@@ -54,8 +54,8 @@ const POLL_MILLIS = 50;
 const OUTCOME_UNKNOWN: ReadonlySet<ErrorCode> = new Set(['LEADERSHIP_LOST', 'CONNECTION_LOST', 'UNREACHABLE']);
 
 /**
- * Finds the leader, retrying for up to `timeoutMillis`. After that time it rejects with NO_LEADER, or with UNREACHABLE
- * if no server answers. If the servers or the leader refuse the caller, it rejects with their error.
+ * Finds the leader, retrying for up to `timeoutMillis`. Then rejects with NO_LEADER, or with UNREACHABLE if no server
+ * answers. If the servers or the leader refuse the caller, rejects with their error.
  */
 export async function findLeader(contacts: Contacts, timeoutMillis = TIMEOUT_MILLIS): Promise<Leader> {
   const { scribes, workers } = contacts;
@@ -158,7 +158,7 @@ type Part = 'voter' | 'joining' | 'leaving';
 
 export interface Member extends ScribeMember {
   readonly part: Part;
-  /** The status of whichever scribe now answers at this member's address, which may be another one. Null if none. */
+  /** The status of the scribe that answers at this member's address, even if it is not this member. Null if none. */
   readonly status: ScribeStatus | null;
   /** The error message if a server at this address has refused to give its status; otherwise null. */
   readonly refusal: string | null;
@@ -229,9 +229,11 @@ function isComplete(
 }
 
 /**
- * Requests a membership change and waits until it is complete. If the leader is lost, it repeats the request to the
- * next leader. This is safe, because repeating a completed change has no effect. Rejects with CHANGE_REFUSED, FORBIDDEN
- * or BAD_OPTION if nothing was changed. After an error with the outcome `unknown`, the change may still complete.
+ * Requests a membership change and waits until it is complete. If the leader is lost, the request is sent again to the
+ * next leader. This is safe, because repeating a completed change has no effect.
+ *
+ * Rejects with CHANGE_REFUSED, FORBIDDEN or BAD_OPTION if nothing was changed. After an error with the outcome
+ * `unknown`, the change may still complete.
  */
 export async function completeMembershipChange(
   contacts: Contacts,

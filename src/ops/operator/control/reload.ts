@@ -36,7 +36,7 @@ export interface ReloadListener {
  */
 const stemOf = (name: string): string => name.replace(/\.(?:[cm]?[jt]sx?|json)$/, '');
 
-/** Errors of `watch` that are ignored: the directory does not exist yet, or is a parent directory we cannot read. */
+/** Errors of `watch` that are ignored: the directory does not exist yet, or this process may not read it. */
 const UNWATCHABLE = ['ENOENT', 'ENOTDIR', 'EACCES'];
 
 /**

@@ -29,8 +29,9 @@ export interface Replay {
  * history on both and compares their results.
  *
  * Rejects with STATE_MACHINE_FAILED if a state machine crashes or cannot read the snapshot. Rejects with
- * SNAPSHOT_REFUSED if the history contains a code upgrade, or if it starts with a snapshot and a state machine has no
- * `restore` method.
+ * SNAPSHOT_REFUSED in two cases:
+ * - The history contains a code upgrade.
+ * - The history starts with a snapshot, but a state machine has no `restore` method.
  */
 export async function replay(
   history: History,

@@ -41,8 +41,8 @@ export async function findSnapshots(contacts: Contacts): Promise<readonly Asked[
 }
 
 /**
- * During a backup, the scribes are asked not to delete data blobs. This is how often that request is renewed. A scribe
- * honours one request for a minute.
+ * How often a backup renews its request that the scribes delete no data blobs. A scribe honours each request for a
+ * minute.
  */
 const RENEW_MILLIS = 5000;
 
@@ -56,16 +56,17 @@ export type NeededDataBlobs = ReadonlyMap<number, FoundDataBlob | null>;
 export type DataBlobsAt = (index: number) => Promise<NeededDataBlobs | null>;
 
 /**
- * Calls `use` while the scribes hold back the deletion of data blobs, so that a backup can read them. `use` gets a
- * function that finds the data blobs of a snapshot. `voters.scribes` are the scribes that store data blobs, and each
- * blob is on at least `voters.quorum` of them. `storageOf` in net/rpc/objects.ts computes `voters`.
+ * Calls `use` while the scribes hold back the deletion of data blobs, so that a backup can read them.
+ * @param voters - The scribes that store data blobs. Each data blob is on at least `quorum` of them. `storageOf` in
+ * net/rpc/objects.ts computes this value.
+ * @param use - Gets a function that finds the data blobs of a snapshot.
  */
 export function withHeldDataBlobs<T>(
   access: Access,
   voters: { readonly scribes: readonly string[]; readonly quorum: number },
   use: (dataBlobsAt: DataBlobsAt) => Promise<T>,
 ): Promise<T> {
-  // Every set of this many scribes overlaps with every quorum, so together they have every data blob.
+  // Any `enough` scribes overlap with every quorum, so between them they have every data blob.
   const enough = voters.scribes.length - voters.quorum + 1;
   return withPeers(access, voters.scribes, undefined, async (links) => {
     const hold = async (): Promise<void> =>
@@ -82,8 +83,8 @@ export function withHeldDataBlobs<T>(
  */
 async function dataBlobsAt(links: readonly Peer[], enough: number, index: number): ReturnType<DataBlobsAt> {
   const { answers, failed } = await listDataBlobs(links, enough);
-  // If the cluster has never used data blobs, one scribe's answer is enough, so the last surviving scribe can still
-  // give a backup.
+  // If the cluster has never used data blobs, one scribe's answer is enough. Such a cluster can therefore be backed up
+  // even from its last surviving scribe.
   if (answers.length > 0 && answers.every(({ catalog, dataBlobs }) => catalog.index === 0 && dataBlobs.length === 0))
     return new Map();
   if (answers.length < enough)
@@ -92,8 +93,8 @@ async function dataBlobsAt(links: readonly Peer[], enough: number, index: number
   const complete = answers.filter(({ catalog }) => catalog.index <= index);
   if (complete.length < enough) return null;
   const { found, lost } = findDataBlobs(answers, newestCatalog(complete));
-  // `lost` holds the needed data blobs that no scribe lists. If a scribe's catalog is newer than the snapshot, they may
-  // have been deleted on purpose, so do not report them as lost.
+  // `lost` holds the needed data blobs that no scribe lists. If any scribe's catalog is newer than the snapshot, those
+  // data blobs may have been deleted on purpose, so do not report them as lost.
   if (lost.length > 0 && complete.length < answers.length) return null;
   const all = [...found.map((dataBlob) => [dataBlob.id, dataBlob] as const), ...lost.map((id) => [id, null] as const)];
   // A data blob's id is the index of the entry that opened it, so blobs with higher ids are newer than the snapshot.

@@ -82,8 +82,8 @@ export async function upgradeCode(contacts: Contacts, code: OfferedCode, replays
 }
 
 /**
- * Like `upgradeCode`, but for a rollback, whose code the usual dry run would refuse. The query `condition` is the test
- * instead: the leader runs it with `code` on the latest state, and orders the upgrade unless the query throws.
+ * Like `upgradeCode`, but for a rollback, whose code the usual dry run would refuse. In place of that dry run, the
+ * leader runs the query `condition` with `code` on the latest state. It orders the upgrade unless the query throws.
  *
  * Before that, the other workers do a dry run, only to check that they can load the code. A worker that cannot load it
  * would stop at the code upgrade.
@@ -99,8 +99,9 @@ export async function upgradeCodeIf(contacts: Contacts, code: OfferedCode, condi
  * Orders a code upgrade that replays the log, and waits until the new code runs. The order restarts every worker, so
  * the leader's reply is usually lost. The function then polls the leader's status.
  *
- * Before the leader gives the order, it replays the log once as a dry run. The restarted workers replay the log too,
- * which takes about as long. So the polling is limited to twice the time that the request took, plus RESTART_MILLIS.
+ * The timeout of the polling depends on how long a replay of the log takes. The request's duration is an estimate of
+ * that, because the leader replays the log as a dry run before it gives the order. The timeout is twice that duration,
+ * plus RESTART_MILLIS.
  */
 async function replay(address: string, contacts: Contacts, code: OfferedCode): Promise<void> {
   const start = systemClock.now();

@@ -41,7 +41,7 @@ export interface ClusterFile {
   readonly quorums?: Quorums;
   /** Set if an unsafe recovery made this cluster. Acknowledged entries of the old cluster may be missing. */
   readonly recovered?: RecoveredFrom;
-  /** Set if the cluster was restored from another cluster's archive. It must be the same for all initial scribes. */
+  /** Set if the cluster was restored from an archive. All initial scribes must be created with the same value. */
   readonly restored?: RestoredFrom;
   /** Latest known scribe addresses, recorded by membership commands. `scribes` keeps the original addresses. */
   readonly contacts?: readonly string[];
@@ -64,8 +64,8 @@ export interface RestoredFrom {
   /** The last entry that was restored. */
   readonly id: EntryId;
   /**
-   * The indexes of poison entries up to `id` that must be skipped. They are listed here because the operator's order to
-   * skip them came after `id` in the old log, and so was not restored.
+   * The indexes of poison entries up to `id` that must be skipped. The operator's order to skip them came after `id` in
+   * the old log, so the restored log lacks that order.
    */
   readonly skipped?: readonly number[];
   /** True if the cluster began with expiry and timers suspended. An operator may have resumed them since. */
@@ -74,7 +74,7 @@ export interface RestoredFrom {
   readonly archive?: ArchiveSetting;
   /** The data blobs up to this id were restored into `archive` only, and not onto the scribes. */
   readonly coldThrough?: number;
-  /** For each version of the restored code, a signature by this cluster's certificate authority. Keyed by code hash. */
+  /** Maps the hash of each restored bundle to a signature of that bundle that the new cluster's workers trust. */
   readonly signatures?: Readonly<Record<string, string>>;
   /** Index of the first entry of this cluster. It is higher than any index that the old cluster can have reached. */
   readonly firstIndex: number;
@@ -131,7 +131,8 @@ export function createCluster(
 export async function readClusterFile(path: string): Promise<ClusterFile> {
   let text: string;
   try {
-    // Read synchronously: the file is small, and the command `status` would otherwise start Node's thread pool for it.
+    // Read synchronously. The file is small, and an asynchronous read would start Node's thread pool, which the command
+    // `status` does not otherwise need.
     text = readFileSync(path, 'utf8');
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
@@ -227,8 +228,8 @@ export function memberOf({ scribes }: ClusterFile, scribeId: ScribeId): ScribeMe
 }
 
 /**
- * Returns the last entry that a new cluster's log has before its first leader is elected. After a restore, its index is
- * far beyond all indexes of the old cluster, because state machines may rely on an index never being used twice.
+ * Returns the last entry that a new cluster's log has before its first leader is elected. After a restore, that entry's
+ * index is far beyond all indexes of the old cluster, because state machines may rely on an index never being reused.
  */
 export const firstEntry = ({ restored }: ClusterFile): EntryId =>
   restored === undefined ? { index: 1, term: FIRST_TERM } : { index: restored.firstIndex, term: restored.id.term + 1 };
@@ -237,8 +238,8 @@ export const firstMembers = ({ scribes, quorums }: ClusterFile): Configuration =
   quorums === undefined ? { scribes } : { scribes, quorums };
 
 /**
- * Returns the first log entry, which holds the initial configuration. Its timestamp is 0 instead of the current time.
- * Timestamps in the log never decrease. So if the local clock were ahead, later entries would get its wrong time too.
+ * Returns the first log entry, which holds the initial configuration. Its timestamp is 0, because timestamps in the log
+ * never decrease: a time from a clock that runs ahead would be passed on to later entries.
  */
 const genesis = (file: ClusterFile): Batch =>
   encodeConfigurationBatch({ term: FIRST_TERM, firstIndex: 1, timestampMillis: 0 }, firstMembers(file));

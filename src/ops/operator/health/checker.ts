@@ -56,8 +56,8 @@ export function checkHealth(facts: ClusterFacts): readonly Alarm[] {
 }
 
 /**
- * Returns the worst severity among the alarms, or `good` if there are none. A rolling restart relies on this result.
- * If it is not `bad`, then every member counts for the quorum, so it is safe to stop the next server.
+ * Returns the worst severity among the alarms, or `good` if there are none. A rolling restart stops the next server if
+ * the result is not `bad`. So the result must be `bad` whenever a member does not count towards the quorum.
  */
 export function healthOf(alarms: readonly Alarm[]): Health {
   if (alarms.some(({ severity }) => severity === 'bad')) return 'bad';

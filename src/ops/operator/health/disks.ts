@@ -13,7 +13,7 @@ import { alarm } from './kinds.ts';
  * only about 10 ms.
  */
 const SLOW_MICROS = 50_000;
-/** A disk is also slow if it takes both `SLOW_RATIO` times as long as the other disks, and `SLOWER_MICROS` longer. */
+/** A disk is also slow if it takes `SLOW_RATIO` times as long as the others, and at least `SLOWER_MICROS` longer. */
 const SLOW_RATIO = 5;
 const SLOWER_MICROS = 20_000;
 /** A write that takes this long counts as a hang. Such writes also delay elections. */

@@ -2,8 +2,8 @@
  * Rules of the health checker (checker.ts) for the network: whether each server answers at its known address, and
  * whether the servers can reach each other.
  *
- * The rules read the failed connections from `ClusterStatus.brokenLinks`. In each of these, `from` names the server
- * that tried to connect. It is null if the attempt came from the program that runs the checker.
+ * The rules read the failed connections from `ClusterStatus.brokenLinks`. A connection's `from` names the server that
+ * tried to connect, or is null if the program that runs the checker tried.
  */
 
 import type { Alarm } from '../../../base/alarms/alarms.ts';
@@ -35,8 +35,8 @@ const HERE = 'this command';
 /**
  * Matches the errors that a request gets if the server hangs or has lost its network.
  *
- * If a server does not answer but other servers have links to it, `alarmForSilent` concludes that it runs at another
- * address. After one of these errors that conclusion is unsafe, because links to a hung server stay open for seconds.
+ * Normally, if a server does not answer but other servers have links to it, `alarmForSilent` concludes that it runs at
+ * another address. It does not conclude this after these errors, because links to a hung server stay open for seconds.
  */
 const IS_SILENT = /in time|timed out|ETIMEDOUT|hang up/;
 

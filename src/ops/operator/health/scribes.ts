@@ -20,7 +20,7 @@ const LATER_RATIO = 5;
 const LATER_MICROS = 20_000;
 /** Servers record their latencies per interval of 2 s. This many of the latest intervals are considered. */
 const RECENT_INTERVALS = 15;
-/** If fewer of the recent intervals than this had writes, there is too little data to call a scribe slow. */
+/** A scribe can be called slow only if at least this many of the recent intervals had writes. */
 const FEW_INTERVALS = 3;
 
 /** Returns what the leader knows about this scribe. */

@@ -30,8 +30,8 @@ function checkLeader(leader: WorkerStatus): readonly Alarm[] {
 }
 
 /**
- * Checks that a worker is ready. `isServing` is false if the cluster has no leader or no quorum. In that case no worker
- * can be ready, and another alarm names the cause. So the worker is then reported only if it is halted.
+ * Reports a worker that is halted or not ready. `isServing` is false if the cluster has no leader or no quorum. No
+ * worker can be ready then, and another alarm names the cause, so only a halted worker is reported.
  */
 function checkWorker(worker: WorkerStatus, isServing: boolean): readonly Alarm[] {
   const { haltedAt, missing, notReady } = worker;
@@ -46,8 +46,8 @@ function checkWorker(worker: WorkerStatus, isServing: boolean): readonly Alarm[]
 }
 
 /**
- * Reports that only one worker is left. The configuration does not list workers, so it cannot show that one is missing.
- * The only evidence is a recent event in the remaining worker's status, which says that it lost its link to a worker.
+ * Reports that only one worker is left. The cluster's configuration does not list workers. So the only evidence of a
+ * missing worker is a recent `lost` event in the remaining worker's status, which records a broken link.
  */
 function checkStandby({ cluster: { workers, unreachableWorkers } }: ClusterFacts): readonly Alarm[] {
   const [last] = workers;

@@ -10,16 +10,16 @@ import { about, type ClusterFacts, leaderIn, scribesIn } from './facts.ts';
 import { alarm } from './kinds.ts';
 
 /**
- * A snapshot is due when the log since the last snapshot reaches a configured size. But the log keeps growing while the
- * snapshot is taken. So a snapshot is overdue only when the log exceeds that size by both margins: by the factor
- * `OVERDUE_RATIO`, and by `OVERDUE_BYTES`.
+ * A snapshot is due when the log since the last snapshot reaches a configured size. The log keeps growing while the
+ * snapshot is taken, so the alarm leaves a margin. A snapshot is overdue only when the log exceeds both `OVERDUE_RATIO`
+ * times that size, and that size plus `OVERDUE_BYTES`.
  */
 const OVERDUE_RATIO = 2;
 const OVERDUE_BYTES = 16 * 1024 ** 2;
 
 /**
- * Checks that snapshots succeed and are not overdue. Only the leader's status is used, because a former leader takes no
- * more snapshots, so its last error would never clear.
+ * Checks that snapshots succeed and are not overdue. Of the workers, only the leader is checked. A former leader takes
+ * no more snapshots, so its last error would never clear.
  */
 function checkTaking({ snapshots }: WorkerStatus, scribes: readonly ScribeStatus[]): readonly Alarm[] {
   const { failures, lastError, logBytes: bound } = snapshots;

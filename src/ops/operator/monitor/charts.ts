@@ -21,8 +21,8 @@ export interface Charts {
   /** Committed log entries per second. */
   readonly throughput: readonly Line[];
   /**
-   * How long batches took to become durable on a quorum, in microseconds. Only the leader records this, so the values
-   * of an interval are missing if the worker that led during that interval no longer runs.
+   * How long batches took to become durable on a quorum, in microseconds. Only the leader records this, in its own
+   * status. So an interval has no values if the worker that led at that time has since stopped.
    */
   readonly commits: readonly Line[];
   /** For each scribe, the median time that it took to report a batch as durable, in microseconds. */

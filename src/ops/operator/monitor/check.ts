@@ -47,9 +47,9 @@ const isSame = (one: Alarm, other: Alarm): boolean => one.code === other.code &&
  * Returns the alarms of the last poll that also occurred in an earlier poll. This filters out brief events, such as a
  * restart or an election.
  *
- * Returns null if another poll is needed. That is the case after the first poll. It is also the case if an alarm of the
- * previous poll has disappeared, because that alarm may have turned into a worse one, or may be intermittent. After
- * `MAX_POLLS` polls, the result is never null.
+ * Returns null if another poll is needed, which is never the case after `MAX_POLLS` polls. Another poll is needed:
+ * - after the first poll;
+ * - if an alarm of the previous poll has disappeared, because it may be intermittent, or have turned into a worse one.
  */
 export function persistentAlarms(polls: readonly (readonly Alarm[])[]): readonly Alarm[] | null {
   const [last = [], ...earlier] = polls.toReversed();

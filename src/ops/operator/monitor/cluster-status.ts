@@ -129,9 +129,9 @@ export class ClusterWatch {
       if (!('why' in answer)) answers.set(this.#onSharedPorts.has(answer) ? workerAt(address) : address, answer);
     const configuration = newestKnown(answers);
     const scribes = configuration === null ? listed : membersOf(configuration).map(({ address }) => address);
-    // Record the failures of the workers that the caller named. Leave out an address that is also a scribe's, for two
-    // reasons. The node there may simply run no worker. And `ask` skips addresses that are already in `answers`, so the
-    // scribe would never be asked.
+    // Record the failures of the workers that the caller named, except at an address that is also a scribe's:
+    // - The node at that address may simply run no worker.
+    // - `ask` skips addresses that are already in `answers`, so the scribe would never be asked.
     for (const { address, answer } of replies)
       if ('why' in answer && !scribes.includes(address) && !answers.has(address)) answers.set(address, answer);
     // Scribes and workers report the workers that are connected to them. Query those workers, and then any further

@@ -19,11 +19,11 @@ interface Wait {
 const seconds = (millis: number): string => `${(millis / 1000).toFixed(1)} s`;
 
 /**
- * Returns the waits that show up as slow commits. This finds the outages that hung scribes cause. The leader's history
- * has no event for those, because the scribes' links stay open.
+ * Returns the waits that show up as slow commits. This is how outages due to hung scribes are found. A hung scribe's
+ * link stays open, so the leader's history has no event about it.
  *
- * The history divides time into equal intervals, and records the longest commit of each. Consecutive intervals with a
- * slow commit make one wait, whose start and end are therefore estimates.
+ * The history divides time into equal intervals, and records only the longest commit of each. Consecutive intervals
+ * with a slow commit count as one wait. Its start and end are estimated from the positions of those intervals.
  */
 function slowCommitsOf({ history }: WorkerStatus): Wait[] {
   const { maxMicros, intervalMillis, ageMillis } = history.activity;

@@ -38,7 +38,7 @@ interface ScribeRow {
   /** The number of committed entries not yet on the scribe's disk, according to the leader; null if unknown. */
   readonly behindEntries: number | null;
   /**
-   * The recent median time until the scribe reported a write as durable, measured by the leader; null without writes.
+   * The median time that the leader recently waited for this scribe to report a write as durable; null without writes.
    */
   readonly delayMicros: number | null;
   /** The recent median time of a write on the scribe's disk; null if there were no recent writes. */

@@ -4,7 +4,7 @@
  * - Errors are reduced to their codes, because a state machine's error may quote a command.
  * - Digests of the state are left out, because a small state could be guessed from its digest.
  * - Services' statistics are reduced to numbers and booleans.
- * - The servers' log output is not included. The events in their statuses take its place.
+ * - The servers' log output is not included. The report has only the recent events that each server's status lists.
  */
 
 import { systemClock } from '../../../base/clock.ts';

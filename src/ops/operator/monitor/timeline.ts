@@ -113,7 +113,8 @@ export function timelineOf(
   const of = (...kinds: readonly EventKind[]): readonly EventReport[] =>
     all.filter(({ event }) => kinds.includes(event.kind));
   const changes = leaderChanges(histories);
-  // An election is shown only if it failed: no worker became the leader in its term, or at about the same time.
+  // Only failed elections are shown. An election is settled, and not shown, if some worker became the leader in the
+  // same term or at about the same time.
   const isSettled = ({ event }: EventReport): boolean =>
     changes.some(({ term, ageMillis }) => {
       return term === event.term || Math.abs(event.ageMillis - ageMillis) < SAME_EVENT_MILLIS;

@@ -23,8 +23,8 @@ const SCATTER = 2 ** 31;
  * grows by a million for each second since `writtenMillis`. A restore one minute later then jumps 60 million further.
  * That is beyond the first cluster's log, as long as that cluster has averaged fewer than a million entries per second.
  *
- * The jump cannot be derived from the time if the clock is behind `writtenMillis` or too far ahead of it, or if the log
- * has no timestamp yet. In those cases, the result is MIN_JUMP or MAX_JUMP plus a random offset.
+ * The time is of no use if the clock is behind `writtenMillis`, or if the log has no timestamp yet. The result is then
+ * MIN_JUMP plus a random offset. Likewise, a jump above MAX_JUMP is replaced by MAX_JUMP plus a random offset.
  */
 export function indexJump(writtenMillis: number, nowMillis: number): number {
   const scattered = (jump: number): number => jump + Math.floor(random() * SCATTER);

@@ -15,8 +15,8 @@ import { OfflineJournal } from './offline-journal.ts';
 import { StoppedScribe } from './stopped-scribe.ts';
 
 /**
- * `append` waits until its writes are durable whenever this many bytes or batches are unsynced. That is well before a
- * journal would refuse further writes.
+ * When this many bytes or batches are unsynced, `append` pauses until they are durable. The limits are well below the
+ * point at which a journal would refuse further writes.
  */
 const MAX_UNSYNCED = { bytes: 8 * 1024 * 1024, batches: 2048 };
 

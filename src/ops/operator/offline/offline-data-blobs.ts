@@ -18,7 +18,8 @@ export async function verifyBlobs(directory: string, clusterId: string): Promise
   const files = await BlobFiles.open(directory, clusterId);
   const suspects = await damagedOf(files, files.ids);
   // A running scribe may have deleted or moved a blob during the check, which can make the blob look damaged. So reopen
-  // the directory, and check those blobs again. `now.unknown` adds the snapshots and bundles whose label is damaged.
+  // the directory, and check the suspects again.
   const now = await ObjectStore.open(await BlobFiles.open(directory, clusterId));
+  // `now.unknown` lists the snapshots and bundles whose label (metadata file) is damaged.
   return { held: files.ids.length, damaged: [...(await damagedOf(now.files, suspects)), ...now.unknown] };
 }

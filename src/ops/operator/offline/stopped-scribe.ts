@@ -79,9 +79,10 @@ export class StoppedScribe {
   }
 
   /**
-   * Returns this scribe's data blobs. Out-of-line values reach the log before they are added to a data blob, so this
-   * method also adds the values that it finds in the log. It adds only the values of entries that are known to survive
-   * the recovery: committed entries, and entries in the history that leads to one of `kept`.
+   * Returns this scribe's data blobs. An out-of-line value reaches the log before it is added to its data blob, so this
+   * method first adds the values that are in the log. It skips an entry that may not survive the recovery. An entry is
+   * known to survive if it is committed, or if it is in the history of one of `kept`. The history of an entry is the
+   * log of the leader that wrote the entry, up to that entry.
    * @param through The index of the last entry whose value may be added.
    * @param kept The index and term of some entries that the recovery is known to keep.
    */
@@ -90,9 +91,9 @@ export class StoppedScribe {
     const entries = new JournalStore(this.#opened.journal, CLUSTER_SUBLOG);
     const own = entries.state();
     const known = [own.commitHint, ...this.snapshots.map(({ snapshot }) => snapshot.id), ...kept];
-    // Returns an index up to which this log equals the history that leads to the entry (`index`, `term`), or 0 if it
-    // finds none. That is the index of this log's last entry of `term` at or before `index`. One leader writes all
-    // entries of a term, so that entry is part of the history, and so is everything before it.
+    // Returns an index up to which this log equals the history of the given entry, or 0 if none is known. It looks for
+    // this log's last entry that has the same term and is not after `index`. One leader writes all entries of a term,
+    // so the entry that is found belongs to the history, and so does everything before it.
     const lastShared = ({ index, term }: EntryId): number => {
       const next = own.termRuns.find((run) => run.term > term)?.firstIndex ?? own.tail.index + 1;
       const shared = { index: Math.min(index, next - 1), term };
@@ -165,9 +166,9 @@ export function termAt({ logStart, termRuns, tail }: SublogState, index: number)
 const holds = (log: SublogState, id: EntryId): boolean => termAt(log, id.index) === id.term;
 
 /**
- * Returns the log as it will be after the scribe's next start. When a scribe gets a snapshot whose last entry is not in
- * its log, it first stores the snapshot and then drops the whole log. If it stopped between those two steps, it drops
- * the log when it starts.
+ * Returns the log as it will be after the scribe's next start. A scribe may receive a snapshot whose last entry is
+ * missing from the log. It then stores the snapshot first, and drops the whole log second. A scribe that stopped
+ * between these two steps drops the log when it starts.
  */
 function logAfter(log: SublogState, newest: Snapshot | undefined): SublogState {
   if (newest === undefined || newest.id.index <= log.logStart.index || holds(log, newest.id)) return log;

@@ -1,7 +1,6 @@
 /**
- * Reads the archive of a cluster that has lost its quorum, to supply data that the surviving disks lack (see
- * unsafe-recovery.ts). Unlike a restore, a recovery skips damaged or missing objects and continues. In this file a
- * segment is an archive object that holds consecutive log entries.
+ * Reads the archive of a cluster that has lost its quorum. An unsafe recovery (unsafe-recovery.ts) takes from the
+ * archive what the surviving disks lack. In this file, a segment is an archive object with consecutive log entries.
  */
 
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
@@ -18,8 +17,8 @@ import { disagreementsIn } from '../archive/overlaps.ts';
 export type Progress = (step: string, share: number) => void;
 
 /**
- * Reads what can still be read of an archive. An object that is damaged or missing is skipped. On any other error, such
- * as STORE_FAILED, WRONG_KEY or UNSUPPORTED_FORMAT, the methods reject, because it does not mean that data is lost.
+ * Reads what can still be read of an archive. Unlike a restore, it skips objects that are damaged or missing. Other
+ * errors, such as STORE_FAILED, WRONG_KEY or UNSUPPORTED_FORMAT, do not mean that data is lost, so the methods reject.
  */
 export class SurvivingArchive {
   /** The newest archived snapshot that can be read in full, or null. */
@@ -55,8 +54,8 @@ export class SurvivingArchive {
   /** Yields the readable segments that follow `snapshot`, sorted by first index. They may overlap, or leave holes. */
   async *segments(): AsyncGenerator<Segment, void> {
     let done = 0;
-    // Record faults in the order of the segments, not in the order in which the reads finish. The faults go into the
-    // recovery plan, which is identified by its hash and so must be the same in every run.
+    // Record faults in the order of the segments, not in the order in which the reads finish. The faults become part of
+    // the recovery plan. A plan is identified by its hash, so every run must produce exactly the same plan.
     for await (const [, read] of readAhead(this.#segments, (name) => orFault(this.#archive.getSegment(name)))) {
       this.#progress("reading the archive's log", ++done / this.#segments.length);
       const segment = unlessLost(read, this.faults);
@@ -67,9 +66,11 @@ export class SurvivingArchive {
   }
 
   /**
-   * Returns the ids of the data blobs that the snapshot and the segments read so far refer to. Also includes every
-   * archived data blob that is newer than the snapshot, up to the id `through`. Such a data blob may be needed even if
-   * no segment that was read refers to it: the segment that does refer to it may be missing from the archive.
+   * Returns the ids of the data blobs that the recovery may need:
+   * - Those that `snapshot` refers to.
+   * - Those that a segment refers to, if `segments` has already yielded that segment.
+   * - All archived data blobs that are newer than `snapshot`, up to the id `through`. They are included because the
+   *   segment that refers to one of them may be missing from the archive.
    */
   async dataBlobIds(through: Index): Promise<number[]> {
     const { live = [], through: known = 0 } = this.snapshot?.dataBlobs ?? {};

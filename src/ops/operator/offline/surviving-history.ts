@@ -40,7 +40,7 @@ export class SurvivingHistory {
   readonly #logs: readonly SurvivingLog[];
   /** For each term in the history so far, the index of its last entry. */
   readonly #termEnds = new Map<number, Index>();
-  /** The data blobs whose first out-of-line value `read` has yielded. Their later values follow it in the log. */
+  /** The data blobs whose first out-of-line value is in the history so far. Their other values follow in the log. */
   readonly #loggedDataBlobs = new Set<number>();
 
   /**
@@ -125,8 +125,8 @@ export class SurvivingHistory {
     const { last } = this;
     if (next.index !== last.index + 1 || next.term < last.term) return false;
     if (last.index === this.committed || last.term === next.term) return true;
-    // The term changes here, and `last` came from a disk. Some disk must show that `next` follows it, or that it is
-    // committed.
+    // The term changes here, and `last` came from a disk. Some disk must show that `next` follows `last`, or that
+    // `last` is committed.
     return this.#logs.some((log) => log.has(last) && (log.has(next) || log.commit.index >= last.index));
   }
 

@@ -1,11 +1,11 @@
 /**
- * Implements `unsafe-recover`, the last resort after a quorum of scribes is permanently lost. It copies what the
- * surviving disks and the archive have into a new cluster with one scribe, and changes neither source. Entries that
- * only the lost scribes held are gone. `planRecovery` first reports what would be lost, the operator confirms that
- * plan, and `recover` carries it out.
+ * Implements `unsafe-recover`, the last resort after a quorum of scribes is permanently lost. It builds a new cluster
+ * with one scribe from the surviving disks and the archive, which it only reads. Entries that only the lost scribes
+ * held are gone. `planRecovery` first reports what would be lost, the operator confirms that plan, and `recover`
+ * carries it out.
  *
- * The new cluster has a new id, so that no old server can join it, and a higher term than all survivors. Its log ends
- * before the first entry that cannot be read.
+ * The new cluster has a new id, so that no old server can join it. Its term is higher than that of any survivor. The
+ * recovered log ends before the first entry that cannot be read.
  *
  * This folder holds the tools that work on the directories of scribes that are not running. stopped-scribe.ts reads one
  * directory, and the files surviving-*.ts merge several directories and the archive into one history. new-scribes.ts
@@ -114,8 +114,8 @@ export interface PlanOptions {
 
 export interface RecoverOptions extends Omit<PlanOptions, 'archiveUrl'> {
   /**
-   * The new cluster's own archive, which uses the same encryption key as the old one. If it has tiering and the data
-   * blobs are too large for the new disk, the old cluster's cold data blobs go to this archive instead of to the disk.
+   * The new cluster's own archive, which uses the same encryption key as the old archive. With tiering, it also takes
+   * the old cluster's cold data blobs if the data blobs would fill too much of the new disk.
    */
   readonly own?: ArchiveSetting | undefined;
   /** If true, nothing expires and no timer fires until an operator releases the new cluster. */
@@ -131,7 +131,7 @@ interface Remains {
 }
 
 /**
- * Plans how to recover a cluster from the data directories of its surviving scribes and its archive. Changes neither.
+ * Plans how to recover a cluster from its archive and the data directories of its surviving scribes. Only reads them.
  *
  * Rejects with:
  * - CHANGE_REFUSED if the survivors are a quorum with a complete log, and so need no recovery. Also if a scribe is
@@ -372,7 +372,7 @@ async function copyLog({ logs, history, plan, target }: Copying): Promise<void> 
     codes.push(...batches.flatMap(({ codeUpgrade }) => codeUpgrade?.to ?? []));
   }
   if (compareIds(history.last, plan.through) !== 0) throw changed();
-  // Unreadable bundles are left out. A worker that is later started with the same code can still supply the bundle.
+  // Unreadable bundles are left out. A worker that is later started with the same code can supply a missing bundle.
   const scribes = logs.map(({ scribe }) => scribe);
   for (const scribe of scribes) for (const bundle of await scribe.bundles(scribes)) await target.storeBundle(bundle);
   for (const hash of new Set(codes.filter(hasBundle).map((code) => code.hash))) {

@@ -2,7 +2,7 @@
  * The certificate authority of a cluster whose operator manages certificates with `scriptorium certificate`. The
  * authority is a directory with these files:
  * - `ca.key`: the private key that signs certificates.
- * - `ca.crt`: the authority's own certificates, which servers and clients must trust. This file calls it the bundle.
+ * - `ca.crt`: the authority's own certificates, which servers and clients must trust. The code calls them the bundle.
  * - `issued.crt`: every certificate that was issued to a holder, that is, to a server, client or operator.
  * - `revoked`: the serial numbers of revoked certificates.
  * - `optional`: exists only while the cluster migrates to TLS and still accepts connections without it.
@@ -210,8 +210,8 @@ export class Authority {
       throw refused('a key replacement is already in progress; finish it with `certificate replace-ca --finish`');
     const { createAuthority } = await import('../../../net/tls/issue.ts');
     const { certificate, key } = await createAuthority(clusterId, AUTHORITY_DAYS);
-    // Write `ca.crt` first, with both certificates. After a crash between the two writes, the old key in `ca.key` then
-    // still has its certificate.
+    // Write `ca.crt` first, with both the new and the old certificate. If a crash comes before the second write,
+    // `ca.key` still holds the old key, and `open` finds that key's certificate.
     await replaceFile(join(this.directory, 'ca.crt'), `${certificate.trimEnd()}\n${this.#bundle}`);
     await replaceFile(join(this.directory, 'ca.key'), key);
     return await Authority.open(this.directory);

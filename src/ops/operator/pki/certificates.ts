@@ -1,8 +1,10 @@
 /**
- * Creates and renews the certificate directories of servers, clients and operators. Each such directory has its
- * holder's `tls.key` and `tls.crt`, and copies of the files `ca.crt` and `revoked` of the certificate authority
- * (authority.ts). The operator keeps all these directories under the directory of the cluster file, so that one command
- * can update them together. From there, the operator copies them to the hosts.
+ * Creates and renews the certificate directories of servers, clients and operators. Each such directory contains:
+ * - its holder's `tls.key` and `tls.crt`;
+ * - copies of `ca.crt` and `revoked` from the certificate authority (authority.ts).
+ *
+ * The operator keeps the originals of all these directories below the folder that holds the cluster file, so that one
+ * command can update them all. The operator then copies each directory to its host.
  */
 import { createPrivateKey, type X509Certificate } from 'node:crypto';
 import { readdir, rm } from 'node:fs/promises';
@@ -66,10 +68,15 @@ export async function certify(
 }
 
 /**
- * Creates whichever of the following a cluster does not have yet: the authority, a certificate for each scribe in
- * `root/<scribe id>/tls`, and a certificate for the operator in `root/tls`. Returns the directories of the new
- * certificates. If this call creates the authority and `isOptional` is true, the cluster also allows connections
- * without TLS, until `Authority.require` is called.
+ * Creates whichever of these a cluster does not have yet:
+ * - the authority, in `authorityDirectory`;
+ * - a certificate for each scribe, in `root/<scribe id>/tls`;
+ * - a certificate for the operator, in `root/tls`.
+ *
+ * Returns the directories of the new certificates.
+ *
+ * @param isOptional Whether connections without TLS stay allowed until `Authority.require` is called. Ignored if the
+ *   authority already exists.
  */
 export async function certifyCluster(
   { clusterId, scribes }: ClusterFile,

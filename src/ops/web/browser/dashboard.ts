@@ -132,8 +132,8 @@ function showVerdict(health: string, alarms: readonly string[]): void {
 }
 
 /**
- * The URL of the data. A relative URL would not work: for a page served at `/admin`, it would resolve to `/cluster`
- * instead of `/admin/cluster`.
+ * The URL of the data: the page's own path plus `/cluster`. The relative URL `cluster` would not work, because for a
+ * page at `/admin` it resolves to `/cluster` instead of `/admin/cluster`.
  */
 const OVERVIEW_URL = location.origin + location.pathname.replace(/\/?$/, '/cluster');
 

@@ -94,7 +94,7 @@ export const unbroken = (text: string): string =>
 /** Returns whether a cell is numeric, like `1,024`, `→ 2.5 ms` or `01:42`, and unlike `3 scribes` or an IP address. */
 const isNumber = (cell: string): boolean => /^[^a-z]*\d/i.test(cell) && !/[a-z]{4}|\.\d+\.\d/i.test(cell);
 
-/** The most characters that a text cell, such as `same host`, may have in a column that still counts as numeric. */
+/** A column counts as numeric only if none of its text cells, such as `same host`, has more characters than this. */
 const SHORT_WORDS = 10;
 
 /** Whether a column of a table holds mostly numbers. Such a column is aligned to the right. */

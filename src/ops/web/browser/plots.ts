@@ -43,8 +43,8 @@ export const themedAxis = (): uPlot.Axis => ({
 });
 
 /**
- * Returns round numbers that cover at least `min` to `max`: each of `digits` multiplied by each power of ten. For
- * example, the digits 1, 2 and 5 give 1, 2, 5, 10, 20, 50 and so on.
+ * Returns ascending round numbers that span at least the range from `min` to `max`. Each is one of `digits` times a
+ * power of ten. For example, the digits 1, 2 and 5 give 1, 2, 5, 10, 20, 50 and so on.
  */
 function roundValues(digits: readonly number[], min: number, max: number): number[] {
   const first = Math.floor(Math.log10(min)) - 1;
@@ -85,8 +85,8 @@ const MAX_ROWS = 6;
 
 /**
  * Draws a marker and a label for each event in a plot. The labels are placed in rows above the plot, so that they cover
- * neither each other nor the data. A label that fits into none of the `MAX_ROWS` rows is left out, and is counted in a
- * note "and N more". Its marker is left out too, unless the event has a duration.
+ * neither each other nor the data. If a label fits into none of the `MAX_ROWS` rows, its event is only counted in a
+ * note "and N more". Such an event gets a marker only if it has a duration.
  */
 export function drawEvents(plot: uPlot, events: readonly ChartEvent[]): void {
   for (const old of plot.root.querySelectorAll('.event, .event-label')) old.remove();

@@ -3,8 +3,9 @@
  * records that meets a p99 goal, and then the bandwidth of writing and reading large records.
  *
  * To find the highest rate, the plan runs one load after another, each at a fixed rate. Such a load is called a trial.
- * The durations of loads are multiples of a base duration, which is derived from the total time. In the code, `trial`
- * is that base duration in seconds, and `length` is the factor: a load lasts `length * trial` seconds.
+ *
+ * A load lasts `length * trial` seconds. The variable `trial` is a base duration, which is derived from the duration of
+ * the whole plan. `length` is a factor that depends on the load.
  */
 import { pause } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
@@ -39,9 +40,9 @@ export const takesLarge = (workload: WorkloadName): boolean => ['append', 'synth
 
 const MEBIBYTE = 1024 * 1024;
 const MAX_CALLS_IN_FLIGHT = 16_384;
-/** The total time divided by this number gives the base duration of a trial. */
+/** The duration of the whole plan, divided by this number, gives the base duration `trial`. */
 const TRIALS_IN_RUN = 120;
-/** A trial lasts at least as long as this many consecutive calls take. A shorter trial would be mostly ramp-up. */
+/** The base duration leaves time for at least this many consecutive calls. A shorter trial would be mostly ramp-up. */
 const CALLS_IN_TRIAL = 8;
 /** The fixed rates at which large records are written, as shares of their peak throughput. */
 const SHARES_OF_PEAK = [0.1, 0.2, 0.35, 0.5, 0.65, 0.8, 1, 1.2];
@@ -121,8 +122,8 @@ async function measureLarge(bench: Bench, trial: number): Promise<void> {
 }
 
 /**
- * Returns a `Bench` that waits for a running snapshot to finish before each load. On an idle system the snapshot takes
- * only seconds. Under load it would take much longer, and make many trials in a row miss their goal.
+ * Returns a `Bench` that waits before each load until any snapshot in progress is finished. On an idle system the
+ * snapshot takes only seconds. Under load it would take much longer, and make many trials in a row miss their goal.
  */
 function betweenSnapshots(bench: Bench, seconds: number): Bench {
   const isRebuilding = async () => (await bench.system.readings()).some(({ usage }) => usage.isRebuilding);

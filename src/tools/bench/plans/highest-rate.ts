@@ -2,11 +2,13 @@
  * Searches for the highest fixed rate of writes at which the p99 latency meets a goal. A trial runs one rate, and
  * either passes or misses the goal.
  *
- * A binary search would not work, because a single miss below the system's capacity would mislead it. A snapshot or a
- * noisy neighbour can make trials miss at any rate, for several seconds in a row. A pass is reliable, however: no trial
- * passes above the capacity. So the search has two phases. Short trials find a starting point, and each miss is tried a
- * second time. Then longer trials, called confirmations, raise the rate after a pass and lower it after a miss. The
- * result is the highest rate at which a confirmation passed.
+ * A pass is reliable: no trial passes above the system's capacity. A miss is not: a snapshot or a noisy neighbour can
+ * make trials miss at any rate, for several seconds in a row. One such miss would mislead a binary search, so this
+ * search has two phases instead:
+ * 1. Short trials find a starting point. A rate that misses is tried a second time.
+ * 2. Longer trials, called confirmations, raise the rate after a pass and lower it after a miss.
+ *
+ * The result is the highest rate at which a confirmation passed.
  */
 
 import type { Hardware } from '../../load/hardware.ts';
@@ -35,12 +37,12 @@ const DOUBLE = 12;
 const rateAt = (level: number): number => Number((10 ** (level / LEVELS_PER_DECADE)).toPrecision(3));
 const levelOf = (rate: number): number => Math.round(LEVELS_PER_DECADE * Math.log10(rate));
 
-/** The first step between confirmations, in levels. */
+/** The distance between the first two confirmations, in levels. */
 const STRIDE = 4;
 /**
- * The search runs at least `min` confirmations. It ends when the confirmation that passed at the highest rate is
- * followed by a miss at that level or at most STRIDE levels above it. Once `max` confirmations have run, any miss at
- * or above that level ends the search, even an earlier one.
+ * The search runs at least `min` confirmations. It ends when a miss confirms that the best pass, the one at the highest
+ * level, is the limit. The miss must be at that level or above. Until `max` confirmations have run, the miss must also
+ * come later than the best pass, and be at most STRIDE levels above it.
  */
 const CONFIRMATIONS = { min: 6, max: 12 };
 /** The duration of a confirmation, as a multiple of the base duration. */
@@ -64,9 +66,9 @@ const keeps = (step: BenchReport, micros: number, percentile: 'p50' | 'p99' = 'p
 /**
  * Returns the range of rates in which a repeated search would probably end.
  *
- * A single pause can decide a p99, so a narrow pass or miss is not repeatable. The lower bound is therefore the highest
- * rate with a clear pass, but at most the level below `floor`. A pass is clear if its p99 is at most halfway from the
- * best p99 of all trials to the goal. For example, if the best p99 is 2 ms and the goal is 10 ms, the limit is 6 ms.
+ * The lower bound is the highest rate with a clear pass, but is always below the level `floor`. A narrow pass does not
+ * count, because a single stall can decide a p99. A pass is clear if its p99 is at most halfway from the best p99 of
+ * the passing trials to the goal. With a best p99 of 2 ms and a goal of 10 ms, that means at most 6 ms.
  *
  * The upper bound lies just above the highest rate at which the median latency met the goal. Beyond that rate the
  * system is overloaded.
@@ -82,8 +84,8 @@ function rangeOfTrials(trials: readonly Trial[], floor: number, p99Micros: numbe
 }
 
 /**
- * Returns the bottleneck that more than half of the known `limits` name, provided that at least a third of all `limits`
- * name it. Otherwise returns a limit of the kind `unknown`.
+ * Returns the bottleneck on which `limits` agree, or else a limit of the kind `unknown`. To count as agreed, one kind
+ * must make up at least a third of all `limits`, and more than half of those that are not `unknown`.
  */
 export function commonLimit(limits: readonly Limit[]): Limit {
   const alike = ({ kind }: Limit): number => limits.filter((other) => other.kind === kind).length;
@@ -108,8 +110,8 @@ export async function highestRate(search: Search): Promise<Omit<Answer, 'name'>>
   const highestOf = (some: Trial[]) =>
     some.filter((it) => it.isKept).sort((left, right) => right.level - left.level)[0];
   const holds = async (level: number) => (await isKeptAt(level, 0.5)) || (await isKeptAt(level, 0.5));
-  // Phase 1: double the rate until a level misses twice, but at least up to a third of the closed-loop throughput. If
-  // no trial has passed by then, go back to the first rate, and halve it until a trial passes.
+  // Phase 1: keep doubling the rate until a level misses twice. Misses below a third of the closed-loop throughput do
+  // not stop the doubling. If no trial has passed by the end, halve the rate from `first` on, until a trial passes.
   const first = Math.max(lowest, levelOf(closedRate / 16));
   for (let at = first; (await holds(at)) || rateAt(at) < closedRate / 3; ) at += DOUBLE;
   for (let at = first - DOUBLE; at >= lowest && highestOf(trials) === undefined; at -= DOUBLE) await holds(at);

@@ -13,9 +13,9 @@ import { commonLimit } from './highest-rate.ts';
 
 /** The load is measured in this many consecutive parts. Each part gets its own bottleneck analysis. */
 const PARTS = 30;
-/** A drop means throughput below this share of its earlier level. Smaller changes are normal on a shared host. */
+/** The throughput has dropped if it is below this share of its earlier level. On a shared host, it always varies. */
 const DROP = 0.7;
-/** A drop must last at least `seconds`, and at least `share` of the run. A shorter dip may be a snapshot or a stall. */
+/** A drop must last at least `seconds`, and at least `share` of the run. A snapshot or a stall causes shorter dips. */
 const SHORTEST = { seconds: 3, share: 0.05 };
 
 /**
@@ -35,8 +35,8 @@ export function dropIn(values: readonly number[]): number | null {
   }
   const bound = DROP * (median(values.slice(0, best.at)) ?? 0);
   const after = values.slice(best.at);
-  // Use the mean after the drop, because a throttled disk may still let bursts through. The last quarter of that time
-  // must also be low on its own, or the drop was only a temporary dip.
+  // Judge the time after the drop by its mean, not its median, because a throttled disk may still let bursts through.
+  // The mean of the last quarter of that time must be low too. Otherwise the drop was only a temporary dip.
   return [after, after.slice(-Math.ceil(after.length / 4))].every((part) => mean(part) < bound) ? best.at : null;
 }
 
@@ -56,8 +56,8 @@ export const sustain =
       const parts = [...new Set(during.map(({ part }) => part))].filter((part) => !isKeptUp(part));
       const limits = hardware === null ? [] : parts.map((it) => limitOf(it, hardware));
       const limit = limits.length > 0 ? commonLimit(limits) : null;
-      // The report shows the use of threads for one part of the load, which an answer names by its start `time`.
-      // Choose the part from which the bottleneck (`limit`) was derived, so that both agree.
+      // An answer refers to one part of the load, by that part's start `time`, and the report shows how busy the
+      // threads were in that part. Choose the part that gave the bottleneck (`limit`), so that the two fit together.
       const { time } = parts.find((_, at) => limits[at] === limit) ?? during[during.length >> 1]?.part ?? run.steps[0]!;
       const answer = (what: string, unit: Answer['unit'], value: number, all: readonly number[]) => {
         const name = `${what} ${when}: ${settingOf(step)}`;
@@ -73,8 +73,8 @@ export const sustain =
     const middle = dropSecond ?? seconds.length >> 1;
     run.answers.push(
       ...answers('at first', seconds.slice(0, middle), run.hardware),
-      // The hardware was measured before and after the run. Use the second measurement only if the throughput dropped.
-      // Otherwise the disk kept its speed throughout the load, even if it was slower right afterwards.
+      // The hardware was measured before and after the run. Without a drop, the disk kept its speed for the whole load,
+      // so the first measurement also applies to the end. The second one is used only if there was a drop.
       ...answers('in the end', seconds.slice(middle), dropSecond === null ? run.hardware : run.sustained.hardware),
     );
   };

@@ -13,8 +13,9 @@ export interface AppendOptions {
   /** The subject's name in the report, such as `embedded` or `client`. */
   readonly mode: string;
   /**
-   * The prefix of every key that the load writes. In a cluster that was already running, no other key may have this
-   * prefix. If null, the commands are plain values, for a state machine that only counts them.
+   * The prefix of every key that the load writes. If the cluster was already running, its own keys must not have this
+   * prefix, because the load's keys are deleted afterwards. If null, the commands have no keys: they are plain values,
+   * for a state machine that only counts them.
    */
   readonly prefix: string | null;
   /**

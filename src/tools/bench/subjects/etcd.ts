@@ -16,8 +16,8 @@ import { UNOBSERVED } from './kv.ts';
 
 const MEMBERS = ['a', 'b', 'c'];
 /**
- * Raises etcd's limits. The first two allow the largest calls of `bench`. The third allows long loads, during which the
- * database grows because etcd keeps all old values.
+ * Flags that raise etcd's limits. The first two allow the largest calls of `bench`. The third allows long loads, during
+ * which the database grows because etcd keeps all old values.
  */
 const LIMITS = ['--max-txn-ops=10000', `--max-request-bytes=${8 * 2 ** 20}`, `--quota-backend-bytes=${8 * 2 ** 30}`];
 

@@ -64,13 +64,13 @@ export async function keyValueSubject(options: KeyValueOptions): Promise<Subject
     throw error;
   }
   const control = connections[0]!;
-  /** The highest acknowledged sequence number of each key, or -1. Reset for each load, which overwrites the keys. */
+  /** For each key, the number of its newest acknowledged write, or -1. Reset for each load, which reuses the keys. */
   let newest = new Float64Array(KEYS).fill(-1);
   let hasWritten = false;
   /**
-   * The maximum number of writes in flight, summed over the callers. Writes go to the keys in turn. So with more writes
-   * in flight than there are keys, two writes to one key may race. `readBack` then checks nothing, because it cannot
-   * know which value that key should have.
+   * The maximum number of writes in flight, summed over the callers. Writes go to the keys round-robin, so if this
+   * number exceeds KEYS, two writes to one key may race. `readBack` then checks nothing, because it cannot know which
+   * of the two has won.
    */
   let inFlight = 0;
   return {

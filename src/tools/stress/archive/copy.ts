@@ -24,8 +24,8 @@ export async function runCopy(cluster: Cluster): Promise<void> {
   const { id } = copy.workers[0]!;
   try {
     await copyDisks(cluster, copy);
-    // Start the copy only after the original has archived an entry that the copy lacks. Until then, the copy looks like
-    // the same cluster after a move, and would be right to take over the archive. The wait can be long, because
+    // Start the copy only after the original has archived an entry that the copy lacks. Until then, the copy would look
+    // like the original moved to other machines, and would be right to take over the archive. The wait can be long:
     // `copyDisks` may have cost the original its leader by pausing scribes, and may have stalled the archive's disk.
     await archivedThrough(cluster, (await leaderStatus(cluster)).tailIndex + 1);
     await copy.startAll();

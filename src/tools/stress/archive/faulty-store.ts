@@ -70,10 +70,10 @@ export class FaultyStore {
   }
 
   /**
-   * Applies `fault` permanently to one recent archive segment, and to one object of the newest snapshot. Also damages
-   * some data blobs. Their damage is undone afterwards, because the archive may hold the only copy of a cold data blob.
-   * Resolves with a description of the damage, for the report.
-   * @param during Runs while the data blobs are damaged. Must resolve with a text that says how long it took.
+   * Applies `fault` to some objects, and resolves with a description of the damage, for the report:
+   * - Permanently, to one recent archive segment and to one object of the newest snapshot.
+   * - Temporarily, to some data blobs, because the archive may hold the only copy of a cold data blob.
+   * @param during Runs while the data blobs are damaged. Must resolve with its own duration, as text.
    */
   async damage(clusterId: string, fault: StoreFault, random: Random, during: () => Promise<string>): Promise<string> {
     const hurt = (path: string): Victim => {

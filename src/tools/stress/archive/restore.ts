@@ -23,8 +23,8 @@ export async function checkRestore(
   await archivedThrough(cluster, before.commitIndex);
   const { damaged, repaired } = store.counts;
   // `store` has damaged some of the archive's objects on purpose. The leader repairs them only slowly, so repair the
-  // rest now. An object cannot be repaired if the scribes have dropped its data. But they drop only what precedes the
-  // newest snapshot, and the restore does not need that.
+  // remaining ones now. An object cannot be repaired if the scribes have dropped its data. But such an object precedes
+  // the newest snapshot, so the restore does not need it.
   const verified = await scriptorium('archive', 'verify', '--repair', '--cluster', cluster.clusterFile);
   const initFlags = [...(options.initFlags ?? []), '--from', store.url];
   const restored = await Cluster.create({

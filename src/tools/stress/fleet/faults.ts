@@ -121,7 +121,7 @@ interface Flow {
 /**
  * Returns the flows between the host `caller` and `server`, in both directions.
  * @param resolved - The IP addresses of host names, as seen from the host on which the fault is applied.
- * @param all - All servers of the fleet. The addresses of those that run on `caller` are taken as its IP addresses.
+ * @param all - All servers of the fleet. The IP addresses of `caller` are taken from the servers that run on it.
  */
 function flowsOf({ resolved }: Inventory, caller: Host, server: Server, all: readonly Server[]) {
   const addressesOf = ({ address }: Server): readonly string[] => resolved.get(splitAddress(address).host) ?? [];
@@ -158,8 +158,8 @@ const droppedPackets = ({ host, sudo }: Inventory): string =>
   `${sudo}nft list table ${tableOf(host)} | awk '{ for (i = 1; i < NF; i++) if ($i == "packets") n += $(i + 1) } END { print n + 0 }'`;
 
 /**
- * The script of `slowDown` prints this word if it could add a delay. That needs netem, the kernel's network emulator.
- * Without netem, the script only limits the bandwidth.
+ * The script of `slowDown` always limits the bandwidth. It prints this word if it has also added a delay, which needs
+ * netem, the kernel's network emulator.
  */
 const DELAYED = 'delayed';
 
@@ -271,7 +271,7 @@ const freeze = ({ host, sudo, mountPoint }: Inventory): FaultInjection => ({
  * Returns a fault in which a background loop blocks writes for `millis`, again and again.
  *
  * No stall may overlap with the undo script, or begin after it. The undo script (arming.ts) locks its own file while it
- * runs, and then deletes that file. So the loop, which has the file's path in `$0`, holds the same lock during each
+ * runs, and deletes that file at the end. The loop gets the file's path as `$0`. It holds the same lock during each
  * stall, and ends when the file is gone.
  */
 function stall(inventory: Inventory, millis: number): FaultInjection {

@@ -31,7 +31,7 @@ export interface FleetOptions {
   readonly onWaiting: (text: string) => void;
 }
 
-/** The programs that every fault needs on a host, so that the fault is undone even if this process dies (arming.ts). */
+/** The programs that a host needs to undo a fault by itself, even if this process dies (arming.ts). */
 const ARMING = [tool('flock'), tool('setsid')];
 
 const refusal = (code: 'BAD_OPTION' | 'NOT_EMPTY' | 'UNREACHABLE', reason: string, remedy: string): ScriptoriumError =>

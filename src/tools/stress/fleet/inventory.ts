@@ -45,10 +45,10 @@ const WRITTEN_FILES = `ls -l /proc/[0-9]*/fd 2>/dev/null | sed -n 's|^l.w[^>]*> 
  * Returns the script that inspects a host. Each line of its output is a keyword followed by values.
  *
  * Two details are for hosts that are containers:
- * - A container's root directory is an overlay file system, which hides the disk that it is on. If the overlay reports
- *   the same size as the file system of the fleet's folder, the script assumes that they share a disk.
- * - `nft` may be installed although the kernel refuses its requests. The script that undoes a network partition could
- *   then never succeed. So `nft` is run, and not just looked up.
+ * - A container's root directory is an overlay file system, which hides the disk that it is on. The script assumes that
+ *   the overlay shares a disk with the fleet's folder if both file systems report the same size.
+ * - The script runs `nft`, and does not just look it up, because the kernel may refuse its requests. A stress run could
+ *   then never finish undoing a network partition.
  */
 const script = (root: string, names: readonly string[]): string => `${WITH_SYSTEM_TOOLS}
 root=${quote(root)}
@@ -81,8 +81,8 @@ done
 echo kernel "$(cat /proc/sys/kernel/random/boot_id)" "$(readlink /proc/self/ns/pid)"`;
 
 /**
- * Returns whether a reboot of the host with this boot id and PID namespace would end this process. The same boot id
- * means the same kernel. Such a host is safe to reboot only if it is known to be a container other than ours.
+ * Returns whether a reboot of the host with this boot id and PID namespace would end this process. If the host has our
+ * boot id, it shares our kernel. It is then safe to reboot only if it is known to be a container other than ours.
  */
 function isOwnMachine([bootId, namespace]: readonly string[]): boolean {
   if (process.platform !== 'linux') return false;

@@ -6,9 +6,9 @@
  * for an order. This file runs the search and explains a failure. Each key is searched separately, because a history is
  * linearizable if and only if the history of every single key is linearizable (Herlihy and Wing).
  *
- * The search has a budget: a fixed number of configurations, which here means states of the search. If it has visited
- * that many, it gives up with the verdict `undecided`, which never counts as a pass. The budget is not a time limit, so
- * a history gets the same verdict on every computer.
+ * A state of the search is called a "configuration". The search has a budget of configurations that it may visit. When
+ * the budget is used up, the verdict is `undecided`, which never counts as a pass. There is no time limit, so a history
+ * gets the same verdict on every computer.
  */
 import { type Action, type Operation, REFUSED, type Result } from './history.ts';
 import { perform } from './model.ts';

@@ -1,7 +1,7 @@
 /**
  * Records a history for the linearizability checker, in the order in which this process sees calls start and end. The
- * start is recorded before the request is sent, and the end after the answer has arrived. A recorded interval therefore
- * contains the true interval. The wider interval can hide a violation from the checker, but never causes a false alarm.
+ * start is recorded before the request is sent, and the end after the answer has arrived. So a call may appear to last
+ * longer than it really did, but never shorter. This can hide a violation, but never causes a false alarm.
  */
 import type { Action, Operation, Result } from './history.ts';
 

@@ -9,8 +9,8 @@
  *
  * With n unknown operations, a naive search would visit 2^n configurations. But an unused unknown operation remains
  * available later, so a configuration that has used fewer of them is never worse off. That allows three shortcuts:
- *   - A configuration is skipped if the search has already visited one with the same answered operations and the same
- *     value, but with a subset of the unknown operations.
+ *   - A configuration is skipped if the search has already visited one that differs only in having used a subset of
+ *     this configuration's unknown operations.
  *   - Among unknown operations with the same action, only the earliest unused one is tried.
  *   - An unknown operation is not used if it changes nothing, or if the next operation overwrites the value without
  *     reading it.
@@ -64,8 +64,8 @@ class Search {
   /** Every answered operation before this position is placed. */
   lowest = 0;
   /**
-   * The visited configurations. Each string encodes `placed` and the value. Its list has the `usedUnknown` of every
-   * visit with those placed operations and that value.
+   * The visited configurations. A map key encodes `placed` and the value. It maps to the `usedUnknown` of every visit
+   * with those placed operations and that value.
    */
   readonly visited = new Map<string, bigint[]>();
   configurations = 0;

@@ -1,8 +1,9 @@
 /**
- * Checks the guarantees of a consumer group, from what its consumers observe in a stress run. A job is one record of
- * the group's log, and is identified by its index. Every job must end in exactly one of two ways: the consumer that
- * received it last acknowledges it, or it becomes a dead letter after a handler has seen it. A violation throws
- * WrongAnswer.
+ * Checks the guarantees of a consumer group, from what its consumers observe in a stress run. A violation throws
+ * WrongAnswer. A job is one record of the group's log, and is identified by its index. Every job must end in exactly
+ * one of two ways:
+ * - its last delivery is acknowledged;
+ * - it becomes a dead letter, after a handler has seen it.
  */
 import { WrongAnswer } from '../answers.ts';
 
@@ -39,9 +40,9 @@ export class GroupChecker {
   beginReceive(): (jobs: readonly Delivery[]) => void {
     const began = ++this.#now;
     return (jobs) => {
-      // Within one call, the jobs that are delivered for the first time must be in index order. Across calls they need
-      // not be. The group does not count a delivery that never reached a handler, so an old job can come back later
-      // with `deliveries` equal to 1.
+      // Within one call, the jobs that are delivered for the first time must be in index order. This does not hold
+      // across calls: the group does not count a delivery that never reached a handler, so an old job can come back
+      // later with `deliveries` equal to 1.
       let newest = 0;
       for (const { index, deliveries } of jobs) {
         this.#deliver(index, deliveries, began);

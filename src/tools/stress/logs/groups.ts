@@ -223,8 +223,8 @@ class GroupsWorkload implements Workload {
     if (message.deliveries > 1) this.#counts.again += 1;
     if (random.chance(0.005)) await pause(random.integer(GROUP.ackMillis, 2 * GROUP.ackMillis));
     if (message.index % FAILING === 0 || random.chance(0.1)) throw FAILURE;
-    // `work` acknowledges a job when this handler returns, but does not report whether that succeeded. So acknowledge
-    // half of the jobs explicitly. For those jobs, the checker learns whether it succeeded, and can be stricter.
+    // `work` acknowledges a job when this handler returns, but does not report the outcome. So acknowledge half of the
+    // jobs explicitly. The checker then learns the outcome, and can check those jobs more strictly.
     if (random.chance(0.5)) await this.#acknowledge(message);
     this.#checker.mayBeAcknowledged(message.index);
   }

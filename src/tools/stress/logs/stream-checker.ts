@@ -1,9 +1,10 @@
 /**
  * Checks that the readers of one stream in a stress run all see the same messages, with none lost, duplicated or
- * reordered. A position in the stream is the number of messages before it. Several producers write concurrently, so
- * the order is not known in advance: the first reader to reach a position establishes which message is there. That
- * message must be the next one in its producer's sequence. Every later reader must find the same message there. A
- * violation throws WrongAnswer.
+ * reordered. A violation throws WrongAnswer.
+ *
+ * A position in the stream is the number of messages before it. Several producers write concurrently, so the order is
+ * not known in advance. The first reader to reach a position establishes which message is there. That message must be
+ * the next one in its producer's sequence, and every later reader must find the same message there.
  */
 import { sum } from '../../../base/statistics.ts';
 import { WrongAnswer } from '../answers.ts';
@@ -26,7 +27,7 @@ export class StreamChecker {
   readonly #sent: number[];
   readonly #acknowledged: number[];
   readonly #read: number[];
-  /** The messages that readers have seen, in stream order. It begins at the position `#forgotten` (see `forget`). */
+  /** The messages that readers have seen, in stream order, from the position `#forgotten` on (see `forget`). */
   readonly #order: Omit<Message, 'text'>[] = [];
   #forgotten = 0;
   /** The server is allowed to have trimmed the messages before this position. */
@@ -88,9 +89,9 @@ export class StreamChecker {
   }
 
   /**
-   * Returns whether a read from this bookmark is known to begin at the bookmark's position. That is false only for
-   * `START` after a trim: its offset then means "the oldest remaining message", and the server does not say how many
-   * messages were trimmed before that one.
+   * Returns whether a read from this bookmark is known to begin at the bookmark's position. The result is false only
+   * for `START` after a trim. The offset of `START` means "the oldest remaining message", and the server does not say
+   * how many messages before that one were trimmed.
    */
   canPlace({ position, offset }: Bookmark): boolean {
     return position !== START.position || offset !== START.offset || this.#mayBeTrimmed === 0;

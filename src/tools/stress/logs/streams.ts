@@ -1,7 +1,7 @@
 /**
  * The stress workload for Durable Streams over HTTP, using the protocol's official client. Each stream has idempotent
- * producers, a live reader at each worker, and a reader that catches up from old offsets. Messages that all live
- * readers have passed are eventually trimmed. stream-checker.ts checks what the readers see.
+ * producers, a live reader at each worker, and a reader that catches up from old offsets. Messages are eventually
+ * trimmed once every live reader has read them. stream-checker.ts checks what the readers see.
  *
  * A "position" is a number of messages from the start of a stream. A "bookmark" is a position together with the offset
  * that the server gave for it, so that a reader can start there.
@@ -222,9 +222,9 @@ class StreamsWorkload implements Workload {
     this.#producers += 1;
     clients.repeat(async () => {
       const startMillis = performance.now();
-      // A restarted producer begins a new epoch, whose first request must have the sequence number 0. If a later
-      // request overtakes that one, the server refuses it with status 400. The requests of a burst can overtake each
-      // other, so after a restart the first message is sent alone.
+      // After a restart, send the first message alone. A restarted producer begins a new epoch, and the first request
+      // that the server gets in that epoch must have the sequence number 0. In a burst, a later request could overtake
+      // request 0, and would be refused with status 400.
       for (let left = hasRestarted ? 1 : random.integer(1, MAX_BURST); left > 0; left--)
         producer.append(JSON.stringify(checker.next(number)));
       await producer.flush();
@@ -240,7 +240,7 @@ class StreamsWorkload implements Workload {
     });
   }
 
-  /** Runs a live reader. Nothing is trimmed before all live readers have read it, so they check every message. */
+  /** Runs a live reader. It sees and checks every message, because trimming waits for all live readers. */
   async #follow(state: StreamState, worker: string, reader: { at: Bookmark }, live: LiveMode): Promise<void> {
     const ending = await this.#read(state, { worker, from: reader.at, live }, (at) => {
       this.#counts.live += at.position - reader.at.position;
@@ -312,11 +312,11 @@ class StreamsWorkload implements Workload {
   }
 
   /**
-   * Trims the stream periodically, but only messages that all live readers have read.
+   * Trims the stream periodically. Only messages that all live readers have read are trimmed.
    *
-   * `truncatePrefix` takes an index of the named log, while readers know only positions, and the exact position of an
-   * index is unknown. So each round asks for the log's last index, and notes it in `ends` with two bounds for its
-   * position:
+   * `truncatePrefix` takes an index of the named log, but readers know only positions, and an index cannot be converted
+   * exactly into a position. So each round asks for the log's last index. It adds that index to `ends`, with a lower
+   * and an upper bound for the corresponding position:
    * - `atLeast` is the number of messages that had been acknowledged when the question was sent.
    * - `atMost` is the number of messages that had been sent when the answer arrived.
    *

@@ -28,9 +28,9 @@ async function loadStreams(): Promise<OpenWorkload> {
 const REST_MILLIS = 250;
 
 /**
- * Opens a workload that writes nothing, and only watches the data blobs into which the named logs are flushed. The run
- * awaits each workload's `served` between faults, and this workload's `served` waits for a new data blob. Without that
- * wait, all records might stay in memory, and the run would not test flushing.
+ * Opens a workload that makes sure that the stress run also tests flushing, since otherwise all records might stay in
+ * memory. The workload writes nothing, and only watches the data blobs into which the named logs are flushed. Its
+ * `served`, which the run awaits between faults, resolves only when a new data blob has appeared.
  */
 async function watchFlushing({ target }: WorkloadContext): Promise<Workload> {
   const client = await Client.connect({ workers: target.workers, tls: target.tls });

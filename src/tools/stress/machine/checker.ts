@@ -7,14 +7,16 @@ import type { Outcome } from '../../../apps/testing/check/steps.ts';
 import { WrongAnswer } from '../answers.ts';
 
 /**
- * The outcome of the command at `index`, as a caller or the replay saw it. `command` and `answer` are hashes. `answer`
- * is null if the result was too large to be delivered. `digest` is a hash of the state after the command.
+ * The outcome of the command at `index`, as a caller or the replay saw it.
+ * - `command`: a hash of the command.
+ * - `answer`: a hash of the result, or null if the result was too large to be delivered.
+ * - `digest`: a hash of the state after the command.
  */
 export type Answered = Outcome & { index: number; command: string; answer: string | null; digest?: string | undefined };
 
 /**
- * The number of replayed entries to remember. The replay may pass an entry before its caller has the answer, and the
- * entry must still be remembered when that answer arrives. The replay's lead is far smaller than this number.
+ * The number of replayed entries to remember. The replay may apply a command before the caller has its answer, and the
+ * entry is needed for comparison when that answer arrives. The replay runs ahead by far fewer entries than this.
  */
 const KEPT_ENTRIES = 20_000;
 
@@ -79,8 +81,8 @@ export class ReplayChecker {
       throw new WrongAnswer(`${text} as entry ${index}, but the log does not have that call: it is lost`);
     entry.isAcknowledged = true;
     if (answer === null) return;
-    // If the call failed, or its result quotes an error message (`isWorded`), compare only how it ended. The wording of
-    // errors depends on the version of Node.js. See `StateMachine.comparable`.
+    // If the call failed, or its result quotes an error message (`isWorded`), compare only `ending` and not `answer`.
+    // The wording of errors depends on the version of Node.js. See `StateMachine.comparable`.
     if (entry.ending !== ending || (entry.answer !== answer && ending !== 'failed' && !entry.isWorded))
       throw new WrongAnswer(`not deterministic: as entry ${index}, ${text}, but in a replay it ${entry.text}`);
     this.counts.replies += 1;

@@ -21,19 +21,19 @@ import type { Workload, WorkloadContext } from '../workload.ts';
 import { ReplayChecker } from './checker.ts';
 
 const CALLERS = 6;
+/** A caller pauses for a random time before each call. This is the longest pause while the replay keeps up. */
 const REST_MILLIS = 30;
-/**
- * A caller pauses for a random time before each call, of at most REST_MILLIS. That maximum grows by LAG_MILLIS for each
- * answered call that the replay has not reached yet, so that the replay can keep up.
- */
+/** Slows callers down if the replay lags: each answered call not yet replayed adds this much to the longest pause. */
 const LAG_MILLIS = 4;
 const POLL_MILLIS = 500;
-/** Between two faults, at least this many replies must be compared with the replay, beyond those already waiting. */
+/**
+ * After a fault, the run waits until the replay has checked all replies received so far, and this many new ones.
+ */
 const REPLIES_BETWEEN = 50;
 
 /**
- * Returns the recent digests (hashes) of the workers' states. In a status, each digest is prefixed with an 8-digit
- * checksum and a space; this prefix is removed. Rejects with WrongAnswer if a worker reports that it has diverged.
+ * Returns the recent digests (hashes) of the workers' states. A worker's status puts an 8-digit checksum and a space in
+ * front of each digest, and this function strips both. Rejects with WrongAnswer if a worker reports that it diverged.
  */
 async function digestsOf({ workers, access }: Servers) {
   const statuses = await Promise.all(workers.map((address) => workerStatus(address, access)));
@@ -100,7 +100,7 @@ export async function openMachine(machine: UserMachine, context: WorkloadContext
     const where = { clusterId: start.clusterId, scribes, tls: target.tls };
     for await (const entry of committedCommands({ ...where, live: true, onSnapshot, signal: clients.signal })) {
       // Restart the copy from its own snapshot after 4, 32, 256, … entries, to expose state that the snapshot omits.
-      // Restarts become rarer because each one loads a module, which is never freed.
+      // The gaps grow to save memory: each restart loads a module, which is never freed.
       if (machine.canSnapshot && Math.log2(++counts.replayed) % 3 === 2) await copy.run({ pieces: 'own' });
       const { applied } = await copy.run({ entries: [entry] });
       checker.replayed({ ...applied[0]!, command: hash('sha1', entry.command) }, entry.index > start.commitIndex);
@@ -122,7 +122,8 @@ export async function openMachine(machine: UserMachine, context: WorkloadContext
     for (const [key, { index, digest }] of reported) {
       if (index <= checker.index) reported.delete(key);
       const expected = checker.entries.findLast((entry) => entry.index <= index)?.digest;
-      // If the replay has not reached `index` yet, a different digest proves nothing: commands may lie in between.
+      // `expected` is the replay's last digest at or before `index`. If the replay has not reached `index` yet, a
+      // mismatch proves nothing, because the commands that remain up to `index` may change the state.
       if (expected === undefined || (index > checker.index && expected !== digest)) continue;
       if (expected !== digest)
         throw new WrongAnswer(`not deterministic: after entry ${index}, a worker has another state than a replay`);
@@ -143,9 +144,9 @@ export async function openMachine(machine: UserMachine, context: WorkloadContext
     },
     closePhase: async () => clients.check(),
     async finish() {
-      // Wait until a digest that covers all calls so far has been compared. The callers must keep calling meanwhile.
-      // `compareStates` reports a wrong digest only once the replay has reached the digest's index, and the replay sees
-      // only commands. If the entry at that index is not a command, it takes a later command to get there.
+      // Wait until a worker's digest that covers all calls so far has been compared with the replay. The callers must
+      // keep calling meanwhile, because a wrong digest is reported only once the replay has reached the digest's index.
+      // The replay sees only commands. If that index holds another kind of entry, it takes a later command to pass it.
       const index = checker.entries[0]?.digest === undefined ? 0 : acknowledgedIndex;
       await clients.until("a digest of the workers' state", () => comparedIndex >= index);
       isCalling = false;

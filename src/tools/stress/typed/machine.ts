@@ -28,9 +28,9 @@ const events = { [EVENTS]: trusted<LoggedEvent>() };
 const nameIn = (version: number): string => `v${version}`;
 
 /**
- * Defines the given version of the state machine. The first argument is the module `scriptorium/machine`. A user's
- * machine imports that module by name, and so should this one, but this file cannot do so from inside the package. So
- * ../releases.ts generates a wrapper, which imports `scriptorium/machine` and passes it to this function.
+ * Defines the given version of the state machine. The first argument is the module `scriptorium/machine`. Like a user's
+ * machine, this one should import that module by name, but a file inside the package cannot. So ../releases.ts
+ * generates a wrapper, which imports the module and passes it to this function.
  */
 export function stressMachine({ defineMachine, Refusal }: typeof Library, version: number) {
   const count = ({ counts }: State): number => counts[nameIn(version)] ?? Number.NaN;

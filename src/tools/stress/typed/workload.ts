@@ -26,8 +26,7 @@ const CALLERS = 8;
 const DEADLINE_MILLIS = 1_500;
 const REST_MILLIS = 40;
 /**
- * A timer's delay is random, between 0 and a bound that is picked from this list. The largest bound is longer than most
- * faults.
+ * Upper bounds for a timer's random delay. Each timer picks one of them. The largest is longer than most faults last.
  */
 const DELAYS_MILLIS = [0, 50, 1_000, 10_000];
 /** The number of timers that must fire between two faults. */

@@ -1,19 +1,19 @@
 /**
- * Builds one data blob for the leader's flusher (flusher.ts). The flusher asks the state machine for work, and gets
- * answers of the type `Plan`. The builder collects that work until there is enough for a data blob, and then carries it
- * out:
+ * Builds one data blob for the leader's flusher (flusher.ts). The flusher asks the state machine for work. Each answer
+ * is a `Plan`: a list of trims, flushes and compactions. The builder collects that work until there is enough for a
+ * data blob, and then carries it out:
  *
  * 1. It proposes the trims, which drop old records.
- * 2. It prepares the content: flushes bring records from memory, and compactions copy them from other data blobs.
+ * 2. It prepares the content: flushes bring records from memory, and compactions copy records from other data blobs.
  * 3. It opens a data blob, stores it on the scribes, and proposes a commit operation. That operation lists one "move"
  *    for each run of consecutive records that the data blob holds.
  *
- * If possible, the scribes are not sent the bytes. They get a `DataBlobPlan` instead, which tells them how to assemble
- * the data blob from their own disks. The code calls this "local". A `DataBlobPlan` is not the same as a `Plan`. The
- * `content` of a flush is either the records themselves or, if `isPlan` is set, an encoded `DataBlobPlan`.
- *
  * It is harmless if a step fails, or if a log has changed since the work was planned. The named logs point to the new
  * data blob only once the state machine has accepted the commit operation.
+ *
+ * If possible, the scribes are not sent the bytes, but assemble the data blob from their own disks. A builder that
+ * works this way is called "local". Its instructions to the scribes are a `DataBlobPlan` (not to be confused with a
+ * `Plan`). The `content` of a flush is either the records themselves or, if `isPlan` is set, an encoded `DataBlobPlan`.
  */
 import { isScriptoriumError } from '../../../../base/errors.ts';
 import { assert } from '../../../../core/assert.ts';
@@ -43,9 +43,9 @@ const ENOUGH_ENTRY_BYTES = MAX_ENTRY_BYTES - (MAX_PLANNED + 2) * (MOVE_BYTES + 2
 /** The builder is full with this many extents. This bounds the memory and time that tiny extents take. */
 const ENOUGH_EXTENTS = 20_000;
 /**
- * The builder stops being local when the `content` of its flushes reaches this size. The size is half the maximum of a
- * `DataBlobPlan`, which leaves room for one more call of `add`. A large `DataBlobPlan` is also wasteful. It is a log
- * entry, so the scribes write the records that it contains twice: to the log, and to the data blob.
+ * The builder stops being local when the `content` of its flushes reaches this size. The limit is only half the maximum
+ * size of a `DataBlobPlan`, to leave room for one more call of `add`. A large `DataBlobPlan` would also be wasteful:
+ * the scribes write any records in it twice, first to the replicated log and then to the data blob.
  */
 const ENOUGH_CONTENT_BYTES = MAX_PLAN_BYTES / 2;
 
@@ -127,8 +127,8 @@ export class DataBlobBuilder {
   /**
    * Carries out the collected work. Trims come first, because they free disk space and need none. If an extent cannot
    * be read, completes all other work, and then throws.
-   * @param readsArchive True if the work reads cold data blobs. The scribes may have deleted their copies of those, so
-   * they are not asked to assemble the result of a compaction.
+   * @param readsArchive True if the work reads cold data blobs, which the scribes may have deleted. The worker then
+   * reads the extents of each compaction itself, and does not ask the scribes to copy them.
    */
   async carryOut(readsArchive: boolean): Promise<void> {
     const trimError = await this.#trim();
@@ -202,8 +202,8 @@ export class DataBlobBuilder {
         this.#flushes.map(({ content }) => content),
       );
     await dataBlobs.assemble(dataBlob, this.#flushes.map(planOf)).catch((cause: unknown) => {
-      // Whatever the error's code is, throw NotAssembled, which makes the flusher send the bytes instead. The code
-      // describes the failure of only one scribe. The others may merely have lacked the bytes that the plan refers to.
+      // NotAssembled makes the flusher send the bytes instead. That is worth trying whatever `cause.code` is, because
+      // `cause` is the error of only one scribe. The other scribes may merely have lacked the bytes to copy.
       throw !isScriptoriumError(cause) ? cause : new NotAssembled(cause.message, { cause });
     });
   }
@@ -217,12 +217,12 @@ function moveOf({ log, id, extents }: Compaction, bytes: number): Move {
 const HEADER = Buffer.alloc(RECORD_HEADER_BYTES);
 
 /**
- * Adds instructions to `plan` that copy an extent into a merged extent.
+ * Adds instructions to `plan` that append an extent to the merged extent of a compaction.
  *
- * The time of the extent's first record is not copied, because it may be 0. At the start of an extent, 0 stands for the
- * extent's `oldestMillis`, but in the middle of the merged extent it would stand for the time of the preceding record.
- * So the plan contains the real time as a literal. If the extent has only one record, that record's length is known
- * too, and the literal is the whole header: the length and the time.
+ * The time in the first record's header cannot be copied, because it may be 0. At the start of an extent, 0 stands for
+ * the extent's `oldestMillis`. In the middle of the merged extent, it would stand for the time of the preceding record.
+ * So the plan supplies the real time as a literal. If the extent has only one record, the plan supplies the whole
+ * header (length and time), because the record's length follows from the extent's size.
  */
 function planCopy(plan: DataBlobPlan, { dataBlob, offset, count, bytes, oldestMillis }: Extent): void {
   HEADER.writeUInt32LE(bytes - RECORD_HEADER_BYTES);

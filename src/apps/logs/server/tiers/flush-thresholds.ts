@@ -7,7 +7,7 @@ import { MAX_DATA_BLOB_BYTES } from '../../../../wire/data-blob.ts';
 export interface FlushThresholds {
   /** Tails are flushed when their total size reaches this many bytes. The other sizes in this file derive from it. */
   readonly flushBytes: number;
-  /** Tails are flushed after this many milliseconds, however small they are. */
+  /** Tails are flushed when they have waited in memory for this many milliseconds, however small they are. */
   readonly flushMillis: number;
 }
 

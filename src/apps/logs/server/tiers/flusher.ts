@@ -5,16 +5,16 @@
  * - Flushing moves the tails (each log's newest records, which are in memory) into data blobs on the scribes.
  * - Compaction merges small extents, empties data blobs that are mostly unused, and enforces retention.
  *
- * Each job works in sweeps. A sweep is one pass over all logs, and advances in steps of at most one data blob. In each
- * step, the job asks the state machine for plans, which list the records to move or drop
- * (../../state/tiers/planner.ts). A `DataBlobBuilder` carries them out. If either job falls behind, `admit` makes
- * appends wait.
+ * Each job works in sweeps. A sweep is one pass over all logs, and advances in steps that each write at most one data
+ * blob. In a step, the job asks the state machine for plans, which list the records to move or drop
+ * (../../state/tiers/planner.ts). A `DataBlobBuilder` carries the plans out. If either job falls behind, the method
+ * `admit` makes appends wait.
  *
  * The flusher also sends the catalog to the scribes. The catalog lists the data blobs that the state machine still
  * needs, so that the scribes can delete all other data blobs.
  *
- * The flusher wakes up in rounds: it reads the catalog, and starts the work that is due. Between rounds it sleeps. It
- * has no durable state: a new leader starts from the catalog.
+ * The flusher sleeps between rounds. In each round, it reads the catalog and starts the steps that are due. It has no
+ * durable state: a new leader starts from the catalog.
  */
 
 import { systemClock } from '../../../../base/clock.ts';
@@ -48,13 +48,13 @@ interface Sweep {
 
 const NEVER = Number.POSITIVE_INFINITY;
 /**
- * Appends wait while more than this many extents are "owed", which means that they await compaction. Otherwise fast
+ * An extent is "owed" while it awaits compaction. Appends wait while more than this many are owed. Otherwise fast
  * writers could create extents faster than they are merged, and the list of extents would fill the workers' memory.
  */
 const MAX_OWED_EXTENTS = 2 ** 20;
 /**
- * Each compaction step lowers `#owedExtents`, which is only an estimate, by at least this much, even if the step merges
- * fewer extents. That lets waiting appends resume before the sweep ends.
+ * Each compaction step lowers the estimate of owed extents by at least this number, even if the step merges fewer. That
+ * lets waiting appends resume before the sweep ends.
  */
 const STEP_EXTENTS = 2048;
 /**
@@ -132,9 +132,9 @@ export class Flusher {
   }
 
   /**
-   * Notes that an out-of-line value will create `extents` small extents, which compaction must merge. A command that is
-   * refused and retried is counted again on every attempt. To limit that overcount, this method raises `#owedExtents`
-   * only to a little above MAX_OWED_EXTENTS.
+   * Adds to `#owedExtents` the small extents that an out-of-line value will create. A command that is refused and
+   * retried is counted again on every attempt. To limit that overcount, this method never raises the estimate far above
+   * MAX_OWED_EXTENTS.
    */
   expectSmall(extents: number): void {
     const owed = Math.min(this.#owedExtents + extents, MAX_OWED_EXTENTS + 4 * STEP_EXTENTS);
@@ -216,10 +216,10 @@ export class Flusher {
     const wasCompacting = this.#compactionStep !== null;
     let catalog = await this.#catalog();
     if (!this.#leads) return;
-    // A data blob is opened in the catalog, then written, then committed. Flushes happen only within a round, so only a
-    // compaction step can have been writing while the catalog was read. If no step was running, any open data blob was
-    // left by a failed attempt of this or an earlier leader. Commit it as empty, so that the scribes can delete the
-    // parts that they have received.
+    // A data blob is first opened, then written, then committed. `catalog.writing` lists those that are not committed
+    // yet. No flush is writing one now, because flushes run only later in a round. If no compaction step was running
+    // either, these data blobs were left by failed attempts of this or an earlier leader. Commit them as empty, so that
+    // the scribes can delete the parts that they have received.
     if (!wasCompacting)
       for (const dataBlob of catalog.writing)
         await send(this.#host, { kind: TIER_OPERATION.commitDataBlob, dataBlob, moves: [] });
@@ -251,9 +251,8 @@ export class Flusher {
     const sweep = this.#flushing;
     const isDone = await this.#attempt('flushing', () => this.#step(sweep));
     if (isDone) this.#errors.delete('flushing');
-    // The step may have stopped in the middle of a log's tail. Continue at the start of that tail, because a tail must
-    // be flushed in order, and the state machine may have rejected this step's data blob. In that case, the records
-    // that this step has visited are still in the tail.
+    // The step may have stopped in the middle of a log's tail. If the state machine has rejected the step's data blob,
+    // the records before that point are still in the tail. A tail must be flushed in order, so continue at its start.
     sweep.next = sweep.next === null ? null : { log: sweep.next.log, index: 0 };
     if (sweep.next !== null) return;
     sweep.next = SWEEP_START;
@@ -351,9 +350,9 @@ export class Flusher {
     this.#measured(tailBytes, maxTailBytesOf(flushing));
     this.#flushAt = tailBytes === 0 ? NEVER : Math.min(this.#flushAt, systemClock.now() + flushing.flushMillis);
     if (tailBytes === 0) this.#errors.delete('flushing');
-    // `through` is the highest id that the catalog covers, `open` lists the data blobs that are being written, and
-    // `live` lists those in use. While `through` and `open` stay the same, the other live data blobs can only become
-    // fewer. So the fingerprint needs only their number, not their ids.
+    // `through` is the highest id that the catalog covers. `open` lists the data blobs that are being written, and
+    // `live` lists those in use. While `through` and `open` stay the same, the set of live data blobs that are not open
+    // can only shrink. So its size is enough to detect a change.
     const fingerprint = `${through} ${live.filter((id) => !open.includes(id)).length} ${open}`;
     if (through === 0 || fingerprint === this.#sentCatalog) return catalog;
     if (await this.#attempt('sending the catalog', () => dataBlobs.retain({ index, through, live, open }))) {
@@ -409,8 +408,8 @@ const MAX_VICTIMS = 4096;
 export class Victims {
   readonly #smallBytes: number;
   /**
-   * The lowest count of small data blobs since they were last chosen as victims. Small data blobs are chosen again only
-   * when there are twice as many as this. Otherwise compaction would repeat forever if it cannot reduce their count.
+   * The lowest count of small data blobs since they were last chosen as victims. They are chosen again only when their
+   * count has doubled from this value. Otherwise a compaction that cannot reduce the count would repeat forever.
    */
   #smallDataBlobs = 0;
 
@@ -436,7 +435,7 @@ export class Victims {
 
 /**
  * Returns the wasteful data blobs: those whose size exceeds `factor` times the bytes in them that are still needed.
- * Returns none as long as all `dataBlobs`, taken together, are not wasteful.
+ * But if the total size of `dataBlobs` is within `factor` times their total needed bytes, returns none.
  */
 function wasteful(dataBlobs: readonly DataBlobUsage[], factor: number): readonly DataBlobUsage[] {
   const excessOf = ({ bytes, usedBytes, hasOutOfLineValues }: DataBlobUsage): number =>

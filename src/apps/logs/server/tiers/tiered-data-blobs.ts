@@ -1,7 +1,7 @@
 /**
  * The store through which a worker reads the data blobs of named logs. It has two tiers: the scribes and the archive.
- * A data blob is "cold" if its id is at most `ColdTier.through`. The archive has such a data blob, and the scribes may
- * have deleted theirs.
+ * A data blob is "cold" if its id is at most `ColdTier.through`. The archive has a copy of every cold data blob, so the
+ * scribes may have deleted their copies.
  *
  * A cold data blob is read from the archive first, and any other data blob from the scribes first. If that read fails,
  * the other tier is tried. Writes always go to the scribes.

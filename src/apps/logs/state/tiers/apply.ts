@@ -1,8 +1,8 @@
 /**
  * Applies the operations of the flusher, the leader's job that moves records of named logs into data blobs:
- * - `openDataBlob` gets the id for a new data blob.
- * - A commit reports that this data blob has been written, and which records it holds.
- * - A cut trims a log's oldest records, as the log's retention requires.
+ * - `openDataBlob` allocates the id for a new data blob.
+ * - `commitDataBlob` reports that this data blob has been written, and which records it holds.
+ * - `cut` trims a log's oldest records, as the log's retention requires.
  *
  * The flusher planned each operation from an earlier state, so each is checked against the current state. Any part that
  * is no longer valid has no effect.

@@ -98,8 +98,8 @@ export class Ledger {
    * refuses the appends that refer to it.
    */
   noteOutOfLineValue({ dataBlob, offset, length }: DataBlobRange, index: number): void {
-    // Normally the ledger already knows that this data blob is open, and the call does nothing. But the data blob may
-    // have been opened before the code upgrade that started this state machine.
+    // This call matters only if the data blob was opened before the code upgrade that started this state machine.
+    // Otherwise the ledger already knows that it is open.
     this.openForOutOfLineValues(dataBlob, index);
     this.#outOfLineBytes = offset + length;
     const known = this.#dataBlobs.get(dataBlob);

@@ -1,7 +1,7 @@
 /**
- * Remembers the origin of each in-memory record of a named log: the log entry in which it arrived, and its offset
- * there. The scribes already have those entries. So to flush the records, the leader can send a `DataBlobPlan` that
- * refers to the entries, and need not send the bytes again.
+ * Remembers the origin of each in-memory record of a named log. The origin is the entry of the replicated log that
+ * carried the record, and the record's offset in that entry's command. The scribes already have those entries. So to
+ * flush the records, the leader need not send their bytes again. It sends a `DataBlobPlan` that refers to the entries.
  *
  * Origins are only an optimization, and are not in snapshots. A record without a known origin is sent to the scribes.
  */
@@ -15,7 +15,7 @@ import { RECORD_HEADER_BYTES, recordAfter } from '../../format/records.ts';
  * reference has a cost too: it takes 34 bytes, and makes each scribe read the log entry.
  */
 const MIN_NAMED_BYTES = 256;
-/** Each origin is stored as three numbers: the record's index, its log entry's index, and its offset in the command. */
+/** Each origin is stored as three numbers: the record's index, the entry's index, and the offset in the command. */
 const FIELDS = 3;
 
 /** The command that is being applied. */
@@ -27,7 +27,7 @@ export interface Source {
 
 /**
  * Returns true if the origin of `record` should be tracked: the record is large enough, and its bytes lie within the
- * command. The bytes of a dead letter or of a typed machine's event do not, because the state machine builds them.
+ * command. Records that the state machine builds itself, such as dead letters and events, lie outside the command.
  */
 export const comesFrom = ({ command }: Source, record: Uint8Array): boolean =>
   record.length >= MIN_NAMED_BYTES &&

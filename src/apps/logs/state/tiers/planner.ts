@@ -1,14 +1,16 @@
 /**
- * Finds work for the leader's flusher. This runs in the state machine, as a query that changes nothing. The flusher
- * asks for one of two kinds of plan:
+ * Finds work for the leader's flusher, which moves the records of named logs from memory to data blobs. There they form
+ * extents. An extent is a run of one log's records in one data blob. The flusher asks for one of two kinds of plan:
  *
- * - A flush plan lists in-memory records to write to a data blob. They become extents: runs of one log's records in one
- *   data blob.
+ * - A flush plan lists in-memory records to write to a data blob.
  * - A compaction plan lists records to trim, small extents to merge, and extents to move out of victims. A victim is a
  *   data blob that the flusher wants to empty.
  *
- * The state machine applies no commands while a query runs. So each plan covers a bounded amount of work, and says
- * where the next plan should continue.
+ * Planning is a query of the state machine, and no commands are applied while a query runs. So each plan covers a
+ * bounded amount of work, and says where the next plan should continue.
+ *
+ * A fork is a log that begins with the records of another log, and shares that log's extents. A shared extent may go on
+ * past the fork point. The records past that point are not the fork's, and are called the extent's "foreign end".
  */
 import { keepShape } from '../../../../base/keep-shape.ts';
 import { recordsOf } from '../../format/flushed-page.ts';
@@ -23,8 +25,8 @@ import { Ledger } from './ledger.ts';
 /** Maximum number of logs and extents that one query visits. */
 const MAX_VISITS = 10_000;
 /**
- * A plan is full once it has `query.enoughBytes` bytes to copy or to read. This constant caps that value. A plan can
- * overshoot by one extent and one record, but still stays below 4 MiB.
+ * The upper limit for `query.enoughBytes`. A plan is full once it has that many bytes to copy or to read. The plan's
+ * last item can go beyond the limit, but the whole plan stays below 4 MiB.
  */
 const MAX_ENOUGH_BYTES = 1024 * 1024;
 const MAX_EXTENT_BYTES = 1024 * 1024;
@@ -33,14 +35,14 @@ const MAX_EXTENT_BYTES = 1024 * 1024;
  *
  * - There are at least MIN_MERGED of them, and together they are at least GROWTH times as large as the first.
  * - There are MAX_MERGED of them.
- * - Together they have half the size that the query wants for a new extent (`extentBytes`).
+ * - Together they have at least half of `query.extentBytes`, the size that a new extent should have.
  */
 const MIN_MERGED = 8;
 const MAX_MERGED = 256;
 const GROWTH = 4;
 /**
- * An extent of large out-of-line values is normally not merged with others, because merging rewrites its bytes. But
- * each extent takes 48 bytes of memory. So once all logs together have this many extents, these are merged too.
+ * A large extent of out-of-line values is normally not merged, because merging rewrites its bytes. But each extent
+ * takes 48 bytes of memory. So the exemption ends once all logs together have MAX_EXTENTS extents.
  */
 const MAX_EXTENTS = 2 ** 20;
 
@@ -85,8 +87,9 @@ class Planner {
   }
 
   /**
-   * Plans to flush a log's in-memory records from the index `start` on: first the extents that are still `IN_MEMORY`,
-   * and then the tail. Returns the index at which the next plan must continue, or null if the log is done.
+   * Plans to flush a log's in-memory records from the index `start` on. Most are in the log's tail. Older ones may be
+   * in extents that have no data blob yet (`IN_MEMORY`), and those are planned first.
+   * @returns The index at which the next plan must continue, or null if the log is done.
    */
   #flush(identity: LogIdentity, records: Records, start: number): number | null {
     const { extents, tail } = records;
@@ -162,8 +165,7 @@ class Planner {
     const isMany = end - position >= MIN_MERGED && sum >= GROWTH * records.extents.bytesAt(position);
     if (isMany || sum >= full || end - position === MAX_MERGED)
       return Array.from({ length: end - position }, (_, at) => records.ownPartOf(position + at));
-    // There is nothing to merge. Rewrite the extent alone if its data blob is a victim, or if it has a "foreign end":
-    // this log is a fork, and the extent ends with records that belong only to the original log.
+    // There is nothing to merge. Rewrite the extent alone to move it out of a victim, or to cut off its foreign end.
     const isDue = this.#victims.has(records.extents.at(position).dataBlob) || records.hasForeignEnd(position);
     return isDue ? [records.ownPartOf(position)] : [];
   }
@@ -227,15 +229,15 @@ function dueMillisOf({ retention, extents, tail }: Records): number {
 }
 
 /**
- * Finds what a log must drop to fit into its `maxBytes`. All records before the returned `index` must go. After that,
- * the log is still `excessBytes` too large, and those bytes must come from the extent that begins at `index`.
+ * Finds what a log must drop to fit into its `maxBytes`: all records before the returned `index`, and a further
+ * `excessBytes` from the extent that begins at `index`.
  */
 function boundaryBySize(records: Records): { readonly index: number; readonly excessBytes: number } {
   const { extents, tail } = records;
   let excessBytes = records.byteLength - (records.retention.maxBytes ?? Number.POSITIVE_INFINITY);
   if (excessBytes <= 0) return NO_EXCESS;
-  // An extent of a fork may end with records that belong only to the log from which it was forked. Their bytes must not
-  // count against the fork's limit, so drop nothing until compaction has removed them.
+  // `byteLength` includes foreign ends, which must not count against a fork's limit. So drop nothing until compaction
+  // has cut them off.
   for (let position = 0; position < extents.length; position++) if (records.hasForeignEnd(position)) return NO_EXCESS;
   for (let position = 0; position < extents.length; position++) {
     const { firstIndex, count, bytes } = extents.at(position);

@@ -12,8 +12,8 @@ const CHUNK_BYTES = 64 * 1024;
 /** When a chunk's buffer is full, it is replaced by a buffer of GROWTH times the size that is needed. */
 const GROWTH = 1.5;
 /**
- * A small buffer grows faster: by the factor `SMALL.growth`, up to the size `SMALL.bytes`. This saves allocations,
- * each of which costs as much as several appends. Small buffers are common, because every flush empties the tail.
+ * A small buffer grows faster: by the factor `SMALL.growth`, up to the size `SMALL.bytes`. This saves allocations, and
+ * one allocation costs as much as several appends. Small buffers are common, because every flush empties the tail.
  */
 const SMALL = { bytes: 8 * 1024, growth: 4 };
 
@@ -188,7 +188,7 @@ export class Tail {
   }
 
   #add(chunk: Chunk): void {
-    // In V8, `push` on an empty array reserves room for 16 more elements, and most logs have only one chunk.
+    // Most tails have only one chunk. For the first chunk, avoid `push`: V8 would reserve room for 16 more elements.
     if (this.#chunks === NO_CHUNKS) this.#chunks = [chunk];
     else this.#chunks.push(chunk);
   }
