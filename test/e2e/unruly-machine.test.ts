@@ -104,7 +104,7 @@ test('M14: a worker whose state differs stops, and `status` says after which ent
       const status = await cluster.workerStatus(learner!.id);
       // The worker restarts first, and has no port for a moment. The alarm is raised after that.
       if (!status?.alarms?.some(({ code }) => code === 'diverged-replay')) return undefined;
-      return /^HALTED: entries \d+ to (\d+) /.exec(status.notReady ?? '')?.[1];
+      return /^HALTED: applying entries \d+ to (\d+) /.exec(status.notReady ?? '')?.[1];
     });
     assert.ok(Number(found) > index);
     const { code, stdout, stderr } = await scriptorium('status', '--cluster', cluster.clusterFile);
