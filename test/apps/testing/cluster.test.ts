@@ -89,7 +89,7 @@ test('a test cluster with a byte-level state machine', async (context) => {
 test('testCluster refuses a machine that workers cannot load', async () => {
   await assert.rejects(
     testCluster(new URL('./machines/shop.js', import.meta.url)),
-    /shop\.js cannot be loaded: it has no state machine/,
+    /shop\.js cannot be loaded: it exports no state machine/,
   );
   await assert.rejects(testCluster((() => ({})) as never), /not made by defineMachine/);
   await assert.rejects(testCluster('./shop.ts' as never), /give the URL of its module/);

@@ -33,7 +33,7 @@ test('a dry run', async (context) => {
     assert.equal(refused.code, 5, refused.stderr);
     assert.match(
       refused.stdout,
-      /^before \(version 1\).*500.*after \(version 2\).*refused: .*fails: add: .*\(next\.mjs:12\)/s,
+      /^before \(version 1\).*500.*after \(version 2\).*refused: .*fails with the new code: add: .*\(next\.mjs:12\)/s,
     );
   });
   await context.test('shows the state before and after the migration', async () => {

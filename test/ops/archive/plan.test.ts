@@ -238,7 +238,7 @@ test('verification reports the loss of the oldest objects, but not their deletio
   const [first, second] = await fill(archive);
   const losses = async () =>
     (await verifyArchive(archive)).faults.flatMap(
-      (it) => /^the (.*) is missing from the archive \(to do/.exec(it)?.[1] ?? [],
+      (it) => /^the (.*) is missing from the archive; to continue without it/.exec(it)?.[1] ?? [],
     );
   await archive.delete([names().find((key) => key.startsWith('log/'))!, snapshotKey(first)]);
   assert.deepEqual(await losses(), ['snapshot of entry 10', 'beginning of the log']);

@@ -111,7 +111,7 @@ test('a typed machine in CommonJS that emits large events', async (context) => {
 test('mistakes in the module of calls are refused', async () => {
   const machine = moduleWith(OF_BYTES);
   await assert.rejects(loadMachine({ machine }), /pass --calls/);
-  await assert.rejects(load(machine, 'export const invariant = {};'), /exports invariant;/);
+  await assert.rejects(load(machine, 'export const invariant = {};'), /exports invariant, but only/);
   await assert.rejects(load(machine, 'export const invariants = { late: async () => true };'), /synchronous/);
   await assert.rejects(load(machine, 'export const commands = () => 1;'), /takes bytes or a string/);
 });
