@@ -151,7 +151,9 @@ void NativeJournal::Deliver(Napi::Env env) {
 
 void NativeJournal::DeliverSpace(Napi::Env env) {
   const Status space = journal_->space();
-  if (std::exchange(lacked_space_, !space.ok()) == lacked_space_) return;
+  const bool lacks_space = !space.ok();
+  if (lacks_space == lacked_space_) return;
+  lacked_space_ = lacks_space;
   on_space_.Call({space.ok() ? env.Null() : ToError(env, space).Value()});
 }
 
@@ -173,8 +175,8 @@ void NativeJournal::Drive() {
 }
 
 Napi::Value NativeJournal::Flush(const Napi::CallbackInfo& info) {
-  // Only io_uring needs a flush: this thread then submits the writes, and `watch_` notices their completion. `watch_`
-  // is null in the other write modes, in which the journal's own thread writes. It is also null after close().
+  // This method submits the waiting records to io_uring. There is nothing to do if `watch_` is null: either the journal
+  // uses another write mode and writes on its own thread, or the journal is closed.
   if (watch_ == nullptr) return info.Env().Undefined();
   // Drive() submits the waiting records, and may find that an earlier write has completed. flush() must not call a
   // JavaScript listener, so Soon() schedules Deliver() for the next turn of the event loop.
@@ -278,8 +280,8 @@ Napi::Value NativeJournal::Close(const Napi::CallbackInfo& info) {
 Napi::Value NativeJournal::WriteSequence(Napi::Env env, const Result<uint64_t>& write_sequence) {
   if (!write_sequence.ok()) return Throw(env, write_sequence.status());
   last_write_sequence_ = write_sequence.value();
-  // While the fast path has a grant, OnDurable() wakes JavaScript only if `last_write_sequence_` shows that JavaScript
-  // is waiting. If this record became durable before the assignment above, OnDurable() may have skipped the wake-up.
+  // Make up for a wake-up that OnDurable() may have skipped. If the record became durable before the assignment above,
+  // OnDurable() could not know that JavaScript is waiting for the record.
   if (durable_write_sequence_ >= write_sequence.value()) WakeUp();
   UpdateReference(env);
   return ToNumber(env, write_sequence.value());
@@ -363,8 +365,8 @@ std::optional<FastPath::Progress> NativeJournal::Revoke() {
 
 // Converts the fast path's progress into the result of renewFastPath() or revokeFastPath().
 Napi::Value NativeJournal::Report(Napi::Env env, const FastPath::Progress& progress) {
-  // The result includes the durable write sequence number, so `on_durable_` need not report that number again. The
-  // exception is when JavaScript waits for a record that it appended itself, because only `on_durable_` ends that wait.
+  // Spare a call of `on_durable_`, since the result already says what is durable. This is safe only if JavaScript is
+  // not waiting for a record of its own, because only `on_durable_` ends such a wait.
   if (last_write_sequence_ <= delivered_write_sequence_)
     delivered_write_sequence_ = std::max<uint64_t>(delivered_write_sequence_, progress.durable_write_sequence);
   return ToObject(env, progress);
