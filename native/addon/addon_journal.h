@@ -120,7 +120,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   }
   void OnSpace() override {
     space_changed_ = true;
-    blocked_on_space_ = true;  // Makes Deliver() also check whether any records are waiting for disk space.
+    blocked_on_space_ = true;  // This flag only asks Deliver() to check whether records are waiting for disk space.
     WakeUp();
   }
   void OnBlockedOnSpace() override {

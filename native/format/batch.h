@@ -56,8 +56,8 @@ struct BatchHeader {
   uint64_t bytes() const { return kBatchHeaderBytes + uint64_t{content_bytes}; }
   uint64_t last_index() const { return first_index + count - 1; }
   bool lost() const { return timestamp_millis == kLostTime; }
-  // Returns the checksum that the content had when this header was written. For a lost batch, that is the checksum of
-  // the damaged content. WriteLostHeader stores it with all bits inverted, so that the batch fails every check.
+  // Returns the checksum of the content that was written to the disk. A lost batch was written with damaged content,
+  // and its `content_crc` is inverted on purpose (see WriteLostHeader).
   uint32_t written_crc() const { return lost() ? ~content_crc : content_crc; }
   // Returns the checksum of the original, undamaged content, or nothing if the batch is lost.
   std::optional<uint32_t> known_content_crc() const { return lost() ? std::nullopt : std::optional(content_crc); }

@@ -114,7 +114,7 @@ constexpr size_t RecordBytes(size_t payload_bytes) { return kRecordHeaderBytes +
 class PriorContent;
 class SectorSums;
 
-// Collects records in memory until they are written to disk as one block. The disk reads directly from this memory.
+// Collects records in memory until they are written to disk as one block. The write uses this memory without a copy.
 class BlockBuffer {
  public:
   explicit BlockBuffer(BlockMemory bytes) : bytes_(std::move(bytes)) {}

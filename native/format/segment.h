@@ -33,10 +33,10 @@ inline constexpr uint64_t kMaxSegmentBytes = 1 << 30;
 inline constexpr uint64_t kMinSegmentBytes = kMaxAlignment;
 // An embedded log starts with small segments, so that a new log takes less than 1 MiB. This is the size of the first.
 inline constexpr uint64_t kSmallSegmentBytes = 896 << 10;
-// Size of the segment that follows a small first segment. After it, the size doubles with each segment, up to the full
-// size. The second segment must have room for both of these:
+// Size of a log's second segment, if the first is small. Later segments double in size, up to the full size.
+// The second segment must have room for both of these:
 //   - the largest batch;
-//   - one base record (base_record.h) for each sublog that the first segment can have created.
+//   - one base record (base_record.h) per sublog, even if the first segment is filled with new sublogs.
 inline constexpr uint64_t kSecondSegmentBytes = 8 << 20;
 
 // The name under which a file is written before it is renamed to its final name.

@@ -86,8 +86,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (!journal.ok()) {
     REQUIRE(!inspection.verdict.ok());
   } else {
-    // Open() has accepted the directory, so the inspection must accept it too, with one exception. Of a full segment,
-    // Open() may read only the footer, and miss damage that the inspection finds. `footers` counts such segments.
+    // The inspection must accept the directory too, unless Open() has skipped blocks, which could be damaged.
+    // `footers` counts the segments in which Open() has read the footer and skipped the other blocks.
     REQUIRE(inspection.verdict.ok() || journal.value()->report().footers > 0);
     (void)Describe(*journal.value());
   }

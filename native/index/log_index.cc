@@ -71,8 +71,8 @@ Status Sublog::CheckTruncateSuffix(uint64_t from) const {
 
 void Sublog::ApplyTruncateSuffix(uint64_t from) {
   SCRIPTORIUM_ASSERT(from > log_start_.index && from <= tail_.index + 1, "a suffix is cut within the log");
-  // Batches that begin at or after `first_gone` are removed. Normally that is `from`. But the first batch may begin
-  // before the start of the log, so if all entries are cut, `first_gone` is 0 in order to remove that batch too.
+  // If all entries are cut, remove every batch. Comparing with `from` could miss the first batch, because a prefix
+  // truncation may have dropped that batch's first entries.
   const uint64_t first_gone = from == log_start_.index + 1 ? 0 : from;
   damaged_.erase(damaged_.lower_bound(first_gone), damaged_.end());
   while (!batches_.empty() && batches_.back().first_index >= first_gone) {

@@ -54,8 +54,7 @@ struct DamagedRange {
   Position at;  // Place of the damaged batch; segment 0 if the batch is missing from the disk.
 };
 
-// The index of one sublog. In its methods, `size_t at` is a subscript of batches(), and `Position at` is a batch's
-// place on disk.
+// The index of one sublog. A parameter `size_t at` selects the batch `batches()[at]`.
 class Sublog {
  public:
   // `use` counts how many bytes of each segment are still needed. It is optional and must outlive this object.

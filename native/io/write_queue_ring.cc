@@ -37,9 +37,10 @@ bool HasFreeDescriptor() {
   return descriptor >= 0 && close(descriptor) == 0;
 }
 
-// Returns the error for a ring that could not be set up. The code is RESOURCE_EXHAUSTED, which makes callers retry,
-// only if the process is out of file descriptors. A lack of memory is reported as IO_ERROR, because a retry may never
-// succeed: some kernels count a ring against the user's limit of locked memory, which other programs may have used up.
+// Returns the error for a ring that could not be set up:
+// - Out of file descriptors: RESOURCE_EXHAUSTED, so that callers retry.
+// - Out of memory: IO_ERROR, because a retry may never succeed. Some kernels count a ring as locked memory, and other
+//   programs may have used up the user's limit of locked memory.
 Status SetupError(int error, const char* operation) {
   const Status status =
       FromErrno(error, operation, error == ENOMEM ? "io_uring (in locked memory, see `ulimit -l`)" : "io_uring");

@@ -100,11 +100,11 @@ Status Journal::Begin(const OpenOptions& options, uint32_t segment, bool is_smal
   if (options.scrub_bytes_per_second > 0) {
     if (Status status = scrubber_.Start(options.scrub_bytes_per_second); !status.ok()) return status;
   }
-  // Write a block now, without waiting for the first append, in two cases:
-  // - The recovered blocks do not end with a seal, so nothing on disk shows that the last of them are durable. The
-  //   new block's header shows it, and so keeps a later recovery from dropping those blocks as torn.
-  // - The first segment is small. If the first record is too large for it, the journal must finish that segment and
-  //   move on to the next one, and only a segment that has a block can be finished.
+  // In two cases, a block must be written before the first append:
+  // - If the recovered blocks lack a final seal. A later recovery could mistake the last blocks for torn ones. A new
+  //   block proves that all earlier blocks are durable.
+  // - If the first segment is small. A large first record would force the journal to finish that segment, and only a
+  //   segment that has a block can be finished.
   if ((!NothingToSeal() || is_small) && segments_->Exists(segment)) {
     // BeginSegment() reads `index_`. Lock it, because the threads for compaction and scrubbing are already running.
     const std::lock_guard lock(mutex_);

@@ -64,7 +64,8 @@ struct OpenOptions {
   size_t max_pending_bytes = 64 << 20;  // Batches are refused with OVERLOADED while this many bytes wait for the disk.
   bool allow_buffered = false;          // Accepts a file system without direct I/O, or a volatile one such as tmpfs.
   std::optional<WriteMode> write_mode;  // If empty, the journal uses the best write mode that works.
-  // Maximum number of concurrent block writes. More than 1 needs io_uring, and a `driven_by` other than kThread.
+  // Maximum number of concurrent block writes. The journal uses 1 instead if `driven_by` is kThread, or if the write
+  // mode is not io_uring.
   uint32_t blocks_in_flight = 4;
   std::shared_ptr<const BatchingPolicy> batching = std::make_shared<ImmediateBatching>();
   size_t window_bytes = 8 << 20;        // Maximum size in bytes of the recent blocks that stay in memory for reads.
@@ -170,9 +171,8 @@ class Journal {
 
   // Deletes, in the background, the segment files that are kept for reuse. Call this when other data needs their space.
   void GiveUpFreeSegments() { segments_->GiveUpFreeSegments(); }
-  // Makes compaction more eager for the segments that are full now. Compaction frees old segments by copying out the
-  // batches that are still needed. Normally it must free more than 4 bytes for each byte that it copies. This call
-  // lowers that ratio to 1.
+  // Frees disk space by making compaction more eager. Normally, compaction must free more than 4 bytes for each byte
+  // that it copies. This call lowers that ratio to 1 for all segments that were finished before the call.
   void Reclaim();
 
   // Checks the next few batches for damage (see Scrubber::Step()). Call this only if no scrubber thread runs.

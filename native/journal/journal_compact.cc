@@ -94,8 +94,9 @@ bool Journal::SettleMoves() {
 // Chooses how far to compact. Returns the number of the last segment to empty, or 0 if compaction is not worthwhile.
 // The caller must hold the mutex.
 //
-// The choice maximizes the gain, `bytes freed - factor * bytes copied`, which must be positive. The factor is
-// kWorthWhile, but only 1 if the last segment to empty was already full when Reclaim() was called.
+// Picks the segment with the highest gain: `bytes freed - factor * bytes copied`. The factor is normally kWorthWhile.
+// When disk space is short, the journal's user can call Reclaim(). That call lowers the factor to 1 for the segments
+// that are already full.
 uint32_t Journal::FindWorthwhile() const {
   const auto& live = index_.use().live_bytes();
   const uint32_t newest = commit_->durable_end().segment;
@@ -111,8 +112,8 @@ uint32_t Journal::FindWorthwhile() const {
   for (auto at = live.begin(); at != live.end() && at->first < newest;) {
     const uint32_t segment = at->first;
     wanted += static_cast<int64_t>(at->second);
-    // Emptying all segments up to `segment` frees all segments before `next`, which is the next segment with live
-    // batches, or else the newest segment. `freed` does not count segment `next - 1`, so it errs on the low side.
+    // If compaction stops after `segment`, then `next` is the oldest segment that must stay on disk.
+    // `freed` is a low estimate, because it leaves out the last segment before `next`.
     const uint32_t next = ++at == live.end() ? newest : std::min(at->first, newest);
     for (; counted + 1 < next; ++counted) freed += static_cast<int64_t>(segments_->SizeOf(counted)) - base_bytes;
     const int64_t gain = freed - (segment < reclaim_below_ ? 1 : kWorthWhile) * wanted;

@@ -12,8 +12,8 @@ Result<std::shared_ptr<JournalView>> JournalView::Open(FileSystem& files, const 
   if (!loaded.ok()) return loaded.status();
   if (Status status = CheckIdentity(loaded.value().identity, expected, directory); !status.ok()) return status;
   std::shared_ptr<JournalView> view(new JournalView(files, directory, loaded.value().identity));
-  // Describe() tests direct I/O on the file LOCK, and fails if that file is missing. Without LOCK no process is
-  // writing, so the view can read through the page cache. Only a shortage, such as of file descriptors, is an error.
+  // If Describe() fails, read through the page cache. That is expected if the file named LOCK is missing, which means
+  // that no process is writing. Give up only if a resource has run out, such as file descriptors.
   const Result<Volume> volume = files.Describe(directory);
   if (volume.status().is_short()) return volume.status();
   view->options_.direct = volume.ok() && volume.value().direct;

@@ -23,7 +23,8 @@ struct ReadPlan {
     // If true, only the stub of a bulk batch is read, which is its first kStubBytes (format/batch.h). A bulk batch
     // carries content for a data blob, such as part of an out-of-line value. Its stub says where the content belongs.
     bool as_stub = false;
-    uint32_t count = UINT32_MAX;  // Number of entries to return. Fewer than are stored if a truncation cut the batch.
+    // The most entries to return from the batch. A truncation can remove entries that the batch on disk still contains.
+    uint32_t count = UINT32_MAX;
 
     uint32_t read_bytes() const { return as_stub ? kStubBytes : bytes; }
   };

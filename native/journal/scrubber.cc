@@ -106,9 +106,8 @@ void Scrubber::Run() {
       if (!Wait(kBetweenPasses)) return;
       continue;
     }
-    // Pause so that reading stays within the configured rate. If the journal wrote a block during the pause, pause
-    // again to leave the disk to the appends, up to kMaxYields times. These extra pauses may be longer than the first,
-    // because `disk_bytes_` includes the gaps between the batches and `bytes` does not.
+    // Pause once to stay within the configured rate. While the journal keeps writing, pause again to leave the disk to
+    // the appends.
     for (int yields = 0; yields <= kMaxYields; ++yields) {
       const uint64_t blocks = counters_.blocks;
       const size_t paid_for = yields == 0 ? bytes : disk_bytes_;

@@ -110,9 +110,9 @@ bool FastPath::IsContinuation(std::span<const uint8_t> frame) const {
   if (number_at(layout::kTerm) != state_.term) return false;
   if (!std::equal(state_.incarnation.begin(), state_.incarnation.end(), &frame[layout::kIncarnation])) return false;
   if (number_at(kPrevIndex) != state_.tail || number_at(kPrevTerm) != state_.term) return false;
-  // An append that changes the length of the leader's lease is left to the core. Every reply promises a lease, which
-  // the core must honour after the grant has ended. But Report() tells the core only about the last append. That is
-  // enough only if all leases have the same length, because the last append's lease is then the last to expire.
+  // Leave a change of the lease's length to the core, so that the core always knows when the lease expires:
+  // 1. Report() tells the core only about the newest append.
+  // 2. If that append had a shorter lease, the core could vote while an earlier, longer lease is still valid.
   if (std::min<uint64_t>(Load<uint32_t>(&frame[kLease]), state_.max_lease_millis) != state_.lease_millis) return false;
   return number_at(kCommit) <= kMaxInteger && number_at(kRound) <= kMaxInteger && frame[kEcho] <= 1;
 }

@@ -35,9 +35,10 @@ class FastPath {
   };
   // The core's state at the start of a grant.
   //
-  // FastPath does not know the term of each entry, and assumes `term` for every entry that it acknowledges or saves as
-  // committed. So the entry at `commit`, and all entries from `durable` on, must really have that term. They must also
-  // match the leader's log.
+  // FastPath does not know the term of each entry, and uses the grant's term for all entries. So the core may give a
+  // grant only if these entries have that term and match the leader's log:
+  // - the entry at the commit index;
+  // - the last durable entry, and all later entries.
   struct Grant {
     uint64_t term;
     std::array<uint8_t, 16> incarnation;  // The random id of the leader's incarnation.
@@ -58,7 +59,8 @@ class FastPath {
     uint32_t leader_timeout_millis;
     double silent_millis;  // Time from that append until the call of Report().
   };
-  // The result of Report(): what has happened since its last call. A field that is also in Grant has its current value.
+  // The result of Report(): what has happened since the last report. Fields that Grant also has are current values,
+  // not differences.
   struct Progress {
     // The records appended since the last call. Of those that are already durable, only the last one is listed.
     std::vector<Write> writes;

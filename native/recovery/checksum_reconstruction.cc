@@ -175,9 +175,9 @@ Result<std::optional<VerifiedBlock>> VerifyBlock(SegmentScanner& scanner, uint32
   Result<LaterBlocks> later = FindLaterBlocks(scanner, offset, expected.sequence);
   if (!later.ok()) return later.status();
   const bool follows = successor && successor->sequence == expected.sequence + 1;
-  // `successor` is the first block of the next segment. Unless a later block of this segment shows that this block was
-  // durable, `successor` must directly follow this block. If it does not, an earlier recovery has dropped this block as
-  // torn, and the journal went on without it.
+  // Reject a block that an earlier recovery has dropped as torn. Such a block shows two signs:
+  // 1. No later block in the same segment records the block as durable.
+  // 2. The next segment exists, but its first block (`successor`) does not have the next block number.
   if (!later.value().durable && successor && !follows) return unverified;
   std::optional<BlockHeader> next = later.value().next;
   if (!next && follows) next = successor;

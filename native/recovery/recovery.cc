@@ -388,8 +388,8 @@ bool Recovery::HasArrived(size_t at, uint32_t offset) {
 // Returns true if another process has meanwhile written the expected block, the one that follows the last valid block.
 // An error from CheckTail() then only means that this block was still being written when recovery first read it.
 //
-// Call this after CheckTail(), not before. Suppose CheckTail() saw a later block which says that the expected block is
-// durable. The expected block was then fully written before this call. If it is still invalid, it is really damaged.
+// Call this only after CheckTail(). If the call came first, the other process could write the expected block between
+// the two calls, and recovery could report a healthy journal as corrupt.
 bool Recovery::HasGrown() {
   for (size_t at = current_; at < segments_.size(); ++at) {
     if (HasArrived(at, at == current_ ? offset_ : segments_[at].header.blocks_begin())) return true;
@@ -463,9 +463,8 @@ Status Recovery::ClassifyInvalidBlock(SegmentScanner& scanner, const PriorConten
   }
   Result<std::span<const uint8_t>> block = scanner.View(offset, found.value().header.block_bytes);
   if (!block.ok()) return block.status();
-  // A sector that still has its old content suggests an interrupted write. But a sector's new content may happen to
-  // equal its old content, and `same_sectors` says for how many of the block's sectors it does. So the write was
-  // interrupted only if more sectors than that have their old content.
+  // An interrupted write leaves some sectors unchanged. A complete write can too, if their new bytes equal the old
+  // bytes. `same_sectors` is the number of sectors that a complete write leaves unchanged.
   const bool unwritten_sectors = prior.CountUnwritten(block.value(), offset) > found.value().header.same_sectors;
   return found.value().kind == Found::Kind::kDamagedContent && unwritten_sectors ? Status() : uncertain;
 }

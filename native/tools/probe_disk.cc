@@ -36,9 +36,8 @@ bool HasTimedOut(Clock::time_point start, uint64_t millis) {
 struct Scratch {
   File& file;
   uint32_t alignment;
-  // Number of bytes that Fill() has written. Measurements only overwrite these bytes. Overwriting is faster than
-  // writing to new space, but it is what the journal usually does: its small blocks overwrite zeros that were written
-  // in advance (zero_filler.h).
+  // Number of bytes that Fill() has written. Measurements write only within these bytes, to imitate the journal. The
+  // journal's small blocks usually overwrite zeros (zero_filler.h), which is faster than writing to new space.
   uint64_t filled = 0;
 };
 

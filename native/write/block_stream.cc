@@ -25,8 +25,7 @@ uint64_t SpaceToFinish(const FooterBuilder& footer, size_t records, size_t paylo
 
 uint64_t SealBytes(const Geometry& geometry) { return RoundUp(BlockBytesFor(0), geometry.alignment); }
 
-// Returns the bytes that must stay free after the record `wanted`, so that the segment can always be finished. Despite
-// the function's name, this does not include the segment's reserve, whose size BatchReserve() returns.
+// Returns the bytes needed to finish the segment after the record `wanted` is appended.
 uint64_t Reserve(const FooterBuilder& footer, const Footprint& wanted, const Geometry& geometry) {
   // The journal appends a seal, which is an empty record, when it becomes idle. All other records leave room for it.
   if (wanted.type == RecordType::kSeal) return SpaceToFinish(footer, 1, 0, geometry);

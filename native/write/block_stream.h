@@ -44,7 +44,7 @@ struct Footprint {
   explicit Footprint(std::span<const NewRecord> records);
 
   RecordType type;       // Decides how much of a segment's reserve may be used.
-  size_t payload_bytes;  // A group counts as one record, whose payload is everything after the first record's header.
+  size_t payload_bytes;  // Size of the payload. For a group: the total size of its records, minus one record header.
   size_t footer_bytes;   // Bytes that are also copied into the segment's footer, which repeats all non-batch records.
 };
 

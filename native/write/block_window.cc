@@ -9,7 +9,7 @@ namespace scriptorium {
 
 BlockStream::Block BlockWindow::Keep(BlockStream::Block block) {
   const uint32_t bytes = block->block_bytes();
-  // Caching delays the reuse of a block's buffer, so skip it while nobody reads. Each Copy() resets `unread_bytes_`.
+  // Caching has a cost, so skip it if nobody has called Copy() during the last `max_bytes_` of writes.
   if (unread_bytes_.fetch_add(bytes, std::memory_order_relaxed) + bytes > max_bytes_) return block;
   Kept kept{block->position(), bytes, nullptr, nullptr};
   if (bytes < block->capacity() / 2) {

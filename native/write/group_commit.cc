@@ -104,8 +104,9 @@ Result<GroupCommit::Appended> GroupCommit::Append(std::span<const NewRecord> rec
 }
 
 Status GroupCommit::Admit(const Footprint& wanted, bool promised) {
-  // The limit on pending bytes applies only to batches that were not promised. Votes and other small records are not
-  // limited here. Instead, the journal's user must call AdmitSmall(), which checks the limit, before appending them.
+  // Two kinds of records skip this check of the limit on pending bytes, because they are checked in advance:
+  // - AdmitAll() checks promised batches.
+  // - AdmitSmall() checks small records, such as votes. The journal's user must call it before appending them.
   const bool is_limited = HoldsBatch(wanted.type) && !promised;
   Status status = is_limited ? AdmitPending(RecordBytes(wanted.payload_bytes)) : AdmitAny(promised);
   return status.ok() ? stream_.Admit(wanted, promised) : status;
@@ -292,7 +293,7 @@ void GroupCommit::Write(const InFlight& block) {
                         segment_.header.alignment, header.sequence, sleeps ? kShortWaitMicros : 0);
 }
 
-// True if a write has found the disk full, and no write is in progress. The blocks in flight must then be rewritten.
+// True if the blocks in flight wait to be written again: a write has found the disk full, and all writes have ended.
 bool GroupCommit::BlockedOnSpace() const {
   return is_short_ && std::all_of(in_flight_.begin(), in_flight_.end(), [](const InFlight& b) { return b.done; });
 }
@@ -577,9 +578,8 @@ Status GroupCommit::free_space() const {
 
 Status GroupCommit::blocked_on_space() const {
   const std::lock_guard lock(mutex_);
-  // Records can wait for space because a write has found the disk full, or because their segment cannot be opened.
-  // `waits_for_segment_` suggests the second case, but is also set briefly whenever an existing segment is opened.
-  // SpaceToOpen() tells the two apart: if the segment exists and can be opened, it returns OK even on a full disk.
+  // If records wait for their segment, ask SpaceToOpen() whether a shortage is the cause. The flag `waits_for_segment_`
+  // does not prove a shortage, because the flag is also set briefly whenever a segment is opened.
   const bool waits = waits_for_segment_ && !space_.is_short() && !stream_.empty();
   return waits ? segments_.SpaceToOpen(stream_.front_segment()) : space_.shortage();
 }

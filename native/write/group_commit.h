@@ -173,9 +173,9 @@ class GroupCommit {
   // was opened.
   uint64_t begun_sequence() const { return begun_sequence_; }
   Status failure() const;
-  // Returns NO_SPACE, with the cause, while the disk is too full for writes to an existing segment. Otherwise OK.
+  // Returns NO_SPACE while writes to an existing segment fail because the disk is full. Otherwise returns OK.
   Status free_space() const;
-  // Returns NO_SPACE, with the cause, while appended records wait for free disk space. Otherwise OK.
+  // Like free_space(), but also returns an error while records wait for a segment that cannot be created or opened.
   Status blocked_on_space() const;
   int event_descriptor() const { return queue_->event_descriptor(); }
   ZeroFiller& zeros() { return zeros_; }

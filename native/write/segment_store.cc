@@ -82,7 +82,7 @@ Status SegmentStore::SpaceFor(uint64_t number) {
     // even with a reserved file, do not count on reserved files until that shortage ends.
     const bool is_reliable = !reservation_failed_ || !space_.is_short();
     if (number <= newest + (is_reliable ? reserved_.size() : 0)) return Status();
-    // During a shortage, the background thread or the writer retries periodically. Report the shortage without waiting.
+    // During a shortage, fail at once if the background thread will retry, or if reserving a file may not help.
     if (space_.is_short() && (options_.own_thread || !is_reliable)) return space_.shortage();
     if (reserving_) {
       changed_.wait(lock);
@@ -317,8 +317,8 @@ SegmentHeader SegmentStore::NewHeader(uint64_t number) {
   return header;
 }
 
-// The functions from here to RunOnce() unlock the mutex during disk work and callbacks. If a function takes `lock`, the
-// caller must have locked it.
+// The functions from here to RunOnce() unlock the mutex during disk work and callbacks. The parameter `lock` must be
+// locked on entry.
 
 // Reserves disk space for one more segment.
 Status SegmentStore::Reserve(std::unique_lock<std::mutex>& lock) {

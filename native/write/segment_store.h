@@ -11,9 +11,9 @@
 //    and shows whether the disk is full.
 // 2. The background thread writes the file's headers, which needs no more space.
 //
-// Votes must be stored even when the disk is full, so the last bytes of the current segment are kept for them
-// (block_stream.h). A batch may use those bytes only once step 1 is done for the next segment, which then has room for
-// the votes. If a batch needs the bytes earlier, the thread that appends the batch does step 1 itself.
+// Votes must be stored even when the disk is full. So the last bytes of the current segment are kept for votes
+// (block_stream.h). Before a batch may use those bytes, the next segment must have its disk space. If necessary, the
+// thread that appends the batch reserves that space itself.
 #ifndef SCRIPTORIUM_SEGMENT_STORE_H_
 #define SCRIPTORIUM_SEGMENT_STORE_H_
 
@@ -77,8 +77,7 @@ class SegmentStore {
   // the callback set by OnSpace() is called, possibly on another thread.
   Status space() const;
   void OnSpace(std::function<void()> callback);
-  // Returns the shortage that prevents opening segment `number`, or OK. This is the result of space() if the segment
-  // does not exist yet, or if the last attempt to open it ran out of descriptors or memory. Otherwise it is OK.
+  // Like space(), but for one segment. Returns OK even on a full disk if segment `number` exists and can be opened.
   Status SpaceToOpen(uint64_t number) const;
   // True if a segment with a lower number than `number` exists.
   bool AnyBelow(uint64_t number) const;
@@ -178,7 +177,7 @@ class SegmentStore {
   bool preparing_ = false;         // True while a thread makes a segment.
   bool reserving_ = false;         // True while a thread reserves disk space.
   std::deque<uint64_t> reserved_;  // Numbers of the free segments that will become the next segments.
-  // True if the last attempt to write a new segment's headers ran out of disk space, descriptors or memory.
+  // True if the last attempt to make a segment ran out of resources, even though disk space was reserved.
   bool reservation_failed_ = false;
   uint64_t next_new_free_segment_ = kFirstNewFreeSegment;
   struct Finished {

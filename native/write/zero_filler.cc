@@ -17,9 +17,9 @@ namespace {
 // The budget is updated once per this many blocks, so pieces are at least this many blocks apart. In measurements,
 // larger and rarer pieces raised the tail latency of block writes.
 constexpr uint32_t kBlocksPerPiece = 10;
-// Bytes of zeros that 100 bytes of small blocks add to the budget. The next segment should be full of zeros before
-// blocks reach it. It is created when the current segment is a quarter full, so 3/4 of a segment of blocks must earn a
-// whole segment of zeros. This value must therefore exceed 100 / (3/4) = 133.
+// The budget of zeros grows by this percentage of the bytes in small blocks. The aim is to fill the next segment with
+// zeros before blocks reach it. The next segment is created when 3/4 of the current segment is left, so the percentage
+// must exceed 100 / (3/4) = 133.
 constexpr uint32_t kZerosPercent = 160;
 // Minimum size of a piece in the segment that blocks are being written to. A piece there changes the file's metadata,
 // so the next block's write needs an extra flush. The minimum size keeps these flushes rare.

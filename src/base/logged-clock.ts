@@ -2,9 +2,11 @@
  * The clock from which a leader takes the timestamps of log entries.
  *
  * Timestamps fire timers and expire data, which cannot be undone, so one server's wrong clock must not decide them.
- * This clock therefore advances by elapsed (monotonic) time, and is corrected only by what a majority of the scribes
- * report as their time of day. Timestamps never decrease. If the log's timestamps are ahead of the true time, they
- * advance 10 % more slowly until the true time has caught up.
+ * This clock uses the local time of day only while that time is close to the time that a majority of the scribes
+ * report. Otherwise this clock uses the scribes' time.
+ *
+ * Timestamps never decrease. If the log's timestamps are ahead of the true time, they advance 10 % more slowly until
+ * the true time has caught up.
  */
 import type { Clock } from './clock.ts';
 

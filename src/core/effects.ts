@@ -186,7 +186,7 @@ export interface WorkerEffects {
 
 export interface ScribeOptions {
   /**
-   * A leader counts as live for this many milliseconds after its last message, or longer if the message says so (R8).
+   * How long a silent leader still counts as live, in milliseconds. The leader can announce a longer timeout (R8).
    */
   readonly electionTimeoutMinMillis: number;
   /** The longest lease that this scribe grants a leader, in milliseconds (R22). 0: no leases. */

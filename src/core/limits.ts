@@ -41,7 +41,7 @@ export const MAX_LEADER_TIMEOUT_MILLIS = 60_000;
 export const MAX_CATCH_UP_READS = 4;
 
 /**
- * A worker's memory counts as full when the state uses this fraction of it. The fraction is well below 1 because the
- * heap is measured only after each garbage collection. Between two collections, up to half of the free memory may fill.
+ * A worker's memory counts as full when the state uses this fraction of it. The rest is a safety margin, because the
+ * heap is measured only after each garbage collection, and keeps growing between collections.
  */
 export const FULL_SHARE = 3 / 4;

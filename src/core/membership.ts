@@ -2,12 +2,12 @@
  * Membership changes (Raft §6), as pure functions from one configuration to the next. Each step is one log entry, which
  * takes effect as soon as it is appended. The leader appends a step only after the previous step is committed.
  *
- *   {voters}  →  {voters, target}            new scribes copy the log and have no vote; skipped if none is added
- *             →  {target, outgoing: voters}  joint configuration: every decision needs a quorum of both sets
- *             →  {target}
+ * A change from the scribes OLD to the scribes NEW has these steps:
+ * 1. `{ scribes: OLD, target: NEW }`: the added scribes copy the log and have no vote. Skipped if none is added.
+ * 2. `{ scribes: NEW, outgoing: OLD }`: the joint configuration. Every decision needs a quorum of both sets.
+ * 3. `{ scribes: NEW }`: the change is complete.
  *
- * Here `voters` is the set of scribes before the change, and `target` is the set after it. Each entry contains the
- * target, so that a new leader can complete the change.
+ * Every step lists NEW, so that another leader can complete the change.
  */
 import { assert } from './assert.ts';
 import { MAX_SCRIBES } from './limits.ts';

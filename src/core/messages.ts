@@ -191,9 +191,10 @@ export interface Fetch {
 export interface ConfigurationNotice {
   readonly kind: 'configurationNotice';
   /**
-   * Of several notices, a scribe keeps the one with the highest `term`. The value depends on the sender:
-   * - The leader sends its own term.
-   * - Any other worker sends the term of the configuration's log entry, or the term in the scribe's probe reply.
+   * Of several notices, a scribe keeps the one with the highest `term`. The leader sends its own term. Other workers
+   * choose the term by the receiver:
+   * - A removed scribe gets the term of the configuration's log entry.
+   * - A scribe that cannot read its configuration gets the term from its own probe reply.
    */
   readonly term: Term;
   readonly configuration: LoggedConfiguration;

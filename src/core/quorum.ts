@@ -74,10 +74,13 @@ function reachedIn(set: Voters, value: (storageUuid: StorageUuid) => number): nu
 }
 
 /**
- * Estimates the true time of day from the voters' clocks, in a way that tolerates a minority of wrong clocks. A
- * majority of the clocks shows `earliest` or later, and a majority shows `latest` or earlier. For example, the clocks
- * 100, 102 and 900 give 102 for both bounds. If the third clock is unknown, the bounds are 100 and 102. If fewer than a
- * majority are known, both bounds are infinite.
+ * Returns a range for the true time of day, estimated from the voters' clocks. A minority of wrong clocks is tolerated.
+ *
+ * Each bound needs the support of a majority of the clocks. A clock supports `earliest` if it shows that time or later,
+ * and supports `latest` if it shows that time or earlier. Examples:
+ * - The clocks 100, 102 and 900 give the range 102 to 102.
+ * - The clocks 100, 102 and unknown give the range 100 to 102.
+ * - If fewer than a majority of the clocks are known, both bounds are infinite.
  *
  * This uses a majority rather than a commit quorum, because a commit quorum may be a single scribe.
  * @param ownMillis - The worker's own clock. It counts as a second clock if there is only one voter.
@@ -117,8 +120,8 @@ export const membersOf = (configuration: Configuration): readonly ScribeMember[]
     : distinct([...votersOf(configuration), ...configuration.target.scribes]);
 
 /**
- * Returns the addresses of all members other than the scribe `storageUuid`. While a scribe replaces an old disk, both
- * may be listed with the same address. That address is left out in this case too.
+ * Returns the members' addresses, except the address of the scribe `storageUuid`. The filter compares addresses rather
+ * than uuids, because two members can share an address while a disk is being replaced.
  */
 export function peerAddressesOf(configuration: Configuration, storageUuid: StorageUuid): readonly string[] {
   const members = membersOf(configuration);

@@ -88,11 +88,10 @@ export class TermMap {
   }
 
   /**
-   * Returns the index from which to truncate this log, so that nothing in it contradicts the entry `{ index, term }` of
-   * another log. Returns null if this log contains that entry, or if nothing contradicts it.
+   * Returns the index from which to truncate this log, so that only entries with an index below `index` and a term of
+   * at most `term` remain. The result is always the start of a run.
    *
-   * An entry contradicts the given one if its term is above `term`, or if its index is at least `index`. Whole runs are
-   * truncated, so the result is the start of the first run with a contradicting entry.
+   * Returns null if no truncation is needed, or if this log contains the entry `{ index, term }`.
    */
   firstAgainst({ index, term }: EntryId): Index | null {
     const found = this.#runs.find(

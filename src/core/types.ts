@@ -83,9 +83,9 @@ export interface MachineCode {
   /** The hash of the code's bundle, or a value that is derived from the code's version: 32 hex digits. */
   readonly hash: string;
   /**
-   * The versions of the code that an operator has replaced by hand. Set only if an operator has upgraded to this code.
-   * Normally, a worker automatically deploys the code that it was started with. If the worker's code is in this list,
-   * the worker does not deploy it, because that would undo the operator's upgrade.
+   * Keeps workers from undoing an upgrade that an operator made by hand. Lists the versions that the upgrade replaced.
+   * A worker normally deploys the version that it was started with, but does not return to a version in this list.
+   * Absent unless an operator made the upgrade.
    */
   readonly overrides?: readonly MachineCode[];
 }
@@ -116,9 +116,9 @@ export type ReplayNote =
    */
   | { readonly kind: 'stateHash'; readonly index: Index; readonly results: number; readonly digest: string | null }
   /**
-   * Tells workers to restore the snapshot at `index` instead of replaying the entries up to `index`. Logged around a
-   * change of leader, if the old and the new leader may run different major versions of Node.js. It concerns only the
-   * workers on the new version, which might compute other results from those entries than the old leader did.
+   * Announces the snapshot at `index`, around a change of leader. Entries can give different results on different major
+   * versions of Node.js. So a worker restores this snapshot if it covers an entry that the worker applied on a
+   * different major version than that entry's leader.
    */
   | { readonly kind: 'snapshot'; readonly index: Index }
   /** The state hash of an engine: hashes of part of its state before this entry, in the engine's own format. */
@@ -191,7 +191,7 @@ export interface Batch {
   readonly note?: ReplayNote;
   /** Set in a bulk batch: where in a data blob its content belongs. */
   readonly place?: DataBlobRange;
-  /** The same batch without its content, which is what learners are sent. Set in a bulk batch that has content. */
+  /** A copy of this batch without the content. Learners are sent the copy. Set in a bulk batch that has content. */
   readonly stub?: Batch;
 }
 

@@ -12,8 +12,8 @@ export interface Voter {
   readonly hardState: HardState;
   readonly tail: EntryId;
   /**
-   * True if the scribe must not vote, because it has recently heard from a leader or has granted a lease. A leader that
-   * has asked this candidate to take over does not count.
+   * True if a live leader or a lease forbids the scribe to vote. False if the current leader has asked the candidate to
+   * take over.
    */
   readonly leaderLive: boolean;
   /** True if the scribe, as identified by its storage uuid, is a member of the cluster (R26). */

@@ -285,12 +285,11 @@ export class Servers {
     const hosts = [splitAddress(own.address).host];
     this.security = await peering.securityOf({ clusterId: NO_CLUSTER, role: 'scribe', id: own.scribeId }, hosts);
     const localVolume = { ...role, own, listen };
-    // A blank scribe without peers would form a new cluster alone. But it may be a wiped member of an existing cluster,
-    // started without its peers by mistake. In this case (`mayBeMissed`), `form` waits until no server of an existing
-    // cluster has connected for a while.
+    // Keep a wiped member of an existing cluster from forming a new cluster alone. `mayBeMissed` means that this scribe
+    // could be such a member, started without its peers by mistake. `form` then waits for as long as servers of an
+    // existing cluster keep connecting.
     //
-    // If the workers run in other processes, those of the old cluster keep connecting, and that wait never ends. So in
-    // a process without a worker, the operator can skip the wait by listing the scribe as its own peer.
+    // In a process without a worker, the operator can skip the wait by listing the scribe as its own peer.
     const isAlone = (this.#plan.worker === null ? this.#plan.peers : peering.others).length === 0;
     const mayBeMissed = given !== undefined && isAlone && peering.secret !== null;
     let formatted = await readVolume(role);

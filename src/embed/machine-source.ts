@@ -20,7 +20,7 @@ export async function sourceOf(machine: unknown, secret?: unknown, settings?: un
       'BAD_OPTION',
       'machine.settings: pass the settings as a separate option, as in startNode({ machine, settings })',
     );
-  // Only a built-in state machine has the option `version`. Such a machine is not bundled.
+  // Built-in state machines take no settings. Only built-in state machines have a `version`.
   if (options.version !== undefined && encodeSettings(settings) !== undefined)
     throw new ScriptoriumError('BAD_OPTION', `the state machine "${options.name}" takes no settings; leave them out`);
   // NAMED_LOGS finds its module relative to its own file. If the application has bundled a copy of NAMED_LOGS, that

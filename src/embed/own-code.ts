@@ -43,9 +43,8 @@ export async function ownCodeRuns(servers: Servers): Promise<void> {
   await servers.until(() => {
     if (systemClock.now() >= end || !canDeployAlone(servers)) return true;
     if (servers.whyNotReady() !== null) return false;
-    // Wait until the worker has applied the log (`isCurrent`), because only then does it know whether it must deploy.
-    // `deploy?.refusal` is then null while the deploy is pending, a string if the deploy was refused, and undefined if
-    // no deploy is needed.
+    // Wait until no deploy is pending. The worker knows whether it must deploy only after it has applied the log
+    // (`isCurrent`). A pending deploy has `refusal === null`.
     const { worker } = servers;
     return worker === null || (worker.summary.isCurrent && worker.status().deploy?.refusal !== null);
   });

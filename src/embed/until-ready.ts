@@ -1,5 +1,5 @@
 /**
- * Implements `node.ready()` without a deadline, which waits indefinitely. A default deadline would be harmful: an
+ * Makes `node.ready()` wait indefinitely if the caller gives no deadline. A default deadline would be harmful: an
  * application that gave up would exit, although its peers may need its vote to become ready themselves.
  */
 import { isScriptoriumError } from '../base/errors.ts';

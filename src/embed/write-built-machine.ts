@@ -49,8 +49,8 @@ export async function writeBuiltMachine(options: BuildMachineOptions): Promise<B
 }
 
 /**
- * Returns the text of the declaration file. `source` is the path of the machine's module, relative to that file. The
- * text imports `seats.ts` as `seats.js`, because TypeScript resolves that form under all compiler settings.
+ * Returns the text of the declaration file. `source` is the path from that file to the machine's module.
+ * In the import, an ending such as `.ts` becomes `.js`, because TypeScript resolves `.js` under all compiler settings.
  */
 function printDeclarations(source: string): string {
   const specifier = `${source.startsWith('../') ? '' : './'}${source.replace(/\.([cm]?)tsx?$/, '.$1js')}`;

@@ -26,8 +26,8 @@ export function fetchListener(answer: Answer): (incoming: IncomingMessage, outgo
     {
       // Do not replace the global `Request` and `Response`: this code may run inside a user's application.
       overrideGlobalObjects: false,
-      // With this option on, the library resets the connection if an unread request body is still arriving half a
-      // second after the answer. The client would then lose the response.
+      // Turn the cleanup off, so that a client that is still uploading does not lose the response. The cleanup would
+      // reset that client's connection half a second after the response.
       autoCleanupIncoming: false,
       // The host for the URL of a request without a `Host` header, which HTTP/1.0 allows.
       hostname: 'localhost',

@@ -33,7 +33,7 @@ export interface PortOptions {
   /** Port to listen on; 0 picks a free one. */
   readonly port: number;
   /**
-   * The source of connections if a scribe and a worker share the port. No new port is opened then.
+   * This server's side of a port that a scribe and a worker share. If given, no new port is opened.
    * @internal
    */
   readonly share?: PortShare | undefined;

@@ -74,8 +74,8 @@ function toLogs(logs: NativeInspection['logs']): InspectedLog[] {
 /** Rewrites a cut so that losses in hidden logs appear as losses in the snapshots of the user's logs. */
 function toCut({ keeps, loses, ...place }: Cut): Cut {
   const visible = (sublogs: readonly number[]): number[] => sublogs.filter((sublog) => !isHidden(sublog));
-  // A snapshot becomes valid when its location is written to the hidden log's metadata, the log's "value". If the cut
-  // loses that write, the snapshot is lost, even if all its entries survive. Report such a loss as the range 0 to 0.
+  // A cut can lose a snapshot without losing any batch. The hidden log's value (its metadata) says which snapshot is
+  // valid, so losing a write of that value is enough. Report such a loss as the range 0 to 0.
   const unswitched = loses.values
     .filter((sublog) => isHidden(sublog) && !loses.batches.some((range) => range.sublog === sublog))
     .map((sublog) => ({ sublog, from: 0, to: 0 }));

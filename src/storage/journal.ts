@@ -246,9 +246,8 @@ export class Journal {
   }
 
   /**
-   * Frees more disk space, by compacting the segments that are full now more eagerly. Normally a segment is compacted
-   * only if that frees four times as many bytes as it copies. These segments are compacted as soon as that frees more
-   * bytes than it copies. The compaction runs in the background.
+   * Frees more disk space, by compacting more eagerly in the background. Normally, compaction must free more than four
+   * bytes for each byte that it copies. This call lowers that ratio to one, for the segments that are already full.
    */
   reclaim(): void {
     translateErrors(() => this.#native.reclaim());

@@ -19,7 +19,7 @@ import { type Change, type DamagedRange, type SublogState, TERM } from './journa
 const FIRST_HIDDEN_SUBLOG = 2 ** 52;
 /** A snapshot is written in batches of about this size, so that appends to other logs never wait long behind it. */
 const BATCH_BYTES = 256 * 1024;
-/** Size of a hidden log's value: u8 version, u64 index of the last piece, u64 total bytes of all pieces. */
+/** Size of a hidden log's value: u8 version, u64 index of the snapshot's last entry, u64 bytes in the snapshot. */
 const VALUE_BYTES = 17;
 const VERSION = 1;
 

@@ -86,9 +86,9 @@ const checkFollowOptions = optionsCheck<FollowOptions>({ from: INDEX, signal: SI
 const LAST_DROPPED = integer(0);
 
 /**
- * A copy of `AppendOptions`. The entries of an append must not change between their check and their handover to
- * `TickCommit`. But reading the caller's options, or its array of entries, can run a getter that throws or changes the
- * entries. So an append first copies the options and the array, and only then checks the entries.
+ * A copy of an append's options. An append must make this copy before it validates its entries. Otherwise a getter in
+ * the caller's options could change an entry that was already validated.
+ * `appendBatch` copies its array of entries for the same reason.
  */
 interface Conditions {
   readonly at: number | undefined;

@@ -73,8 +73,8 @@ export interface ProposeRequest {
 }
 
 /**
- * Proposes benchmark load, which no state machine sees. The leader refuses the load if snapshots are off or keep
- * failing, because it would then stay in the log. `evenIfFull` overrides this refusal.
+ * Proposes benchmark load, which no state machine sees. Only a snapshot can remove this load from the log. So the
+ * leader refuses the request if snapshots are off or keep failing. `evenIfFull` overrides this refusal.
  */
 interface SyntheticRequest extends Omit<ProposeRequest, 'kind'> {
   readonly kind: 'proposeSynthetic';

@@ -1,7 +1,7 @@
 /**
  * Types, limits and helpers for data blobs. A data blob is a blob (blob.ts) with data that a state machine refers to
  * but does not hold in memory. It holds one of two things:
- * - data that a service stored in one operation;
+ * - data that a service stored all at once, such as older records of many named logs;
  * - the out-of-line values of a range of log entries. Each value begins at a block boundary.
  *
  * A log entry creates ("opens") a data blob. The index of that entry is the data blob's id.

@@ -31,8 +31,8 @@ export const SINCE: {
   /** A restore mark is the no-op that ends a restore. */
   readonly restoreMarks: number;
   /**
-   * These fields of a `codeUpgrade`: `query` and `settings` in the request, and `dryRunResult` in the reply. `settings`
-   * needs no check of its own, because it is sent only together with `query`.
+   * The version that added three fields to `codeUpgrade`: `query` and `settings` in the request, and `dryRunResult` in
+   * the reply. `settings` is sent only together with `query`, so a check for `query` covers both.
    */
   readonly dryRunQueries: number;
   /** Bundles that have settings. An older worker computes a different hash for such a bundle, and refuses to run it. */

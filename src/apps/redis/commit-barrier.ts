@@ -66,8 +66,8 @@ export interface CommitBarrierOptions {
 }
 
 /**
- * A request to copy or hash the server's state at a known place in the log. That state contains the effects up to some
- * offset of the replication stream. The barrier gives each mark a round of its own, which ends exactly at that offset.
+ * A request to copy or hash the server's state. The barrier ends a round exactly at that state's offset in the
+ * replication stream. The copy or hash therefore corresponds to a known place in the log.
  */
 export interface Mark {
   /**
@@ -195,8 +195,8 @@ export class CommitBarrier {
     const releases = this.#releases;
     const mark = this.#marks.shift() ?? null;
     this.#releases = [];
-    // The replies go into the round after the mark's, because the mark's offset may lie before their writes. That
-    // happens if the server hands out a copy of its state that it had begun earlier.
+    // A mark gets a separate round without replies. The replies may depend on writes beyond `marked.offset`, so the
+    // replies must wait for the next round.
     const marked = mark === null ? null : await mark.make(this.#cut);
     if (marked !== null) await this.#begin(marked.offset, [], mark, marked.stateHash);
     await this.#begin(await this.#options.askOffset(), releases, null);

@@ -75,9 +75,8 @@ export class Drainer {
   }
 
   /**
-   * Ends the connections that have gone quiet. This takes three round trips. The first two let the server read the
-   * requests that were already sent. The third spans a turn of the server's event loop, and a connection counts as
-   * quiet if it gets no reply during that round trip.
+   * Ends the connections that have gone quiet. Two round trips first let the server read the requests that were already
+   * sent. A connection counts as quiet if it then gets no reply during a third round trip.
    */
   async #pass(): Promise<void> {
     const wasPaused = this.#isPaused;

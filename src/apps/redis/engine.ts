@@ -196,9 +196,8 @@ export class RedisEngine implements Engine {
    * worker may stop.
    */
   async finish(): Promise<void> {
-    // Closing the port cuts every connection that is not yet admitted, that is, marked as authenticated. A client
-    // without a certificate is admitted only when a reply shows that it has logged in. So a client whose first command
-    // is still blocked, such as a `BRPOP`, would lose its reply. To prevent that, admit all routed connections first.
+    // Closing the port cuts all connections except the admitted ones, so admit the routed connections first. Otherwise
+    // a client without a certificate could lose its first reply, because only a reply gets such a client admitted.
     for (const socket of this.#sockets) if (this.#routed.has(socket)) this.#port?.admit(socket);
     void this.#port?.close();
     this.#router.close();

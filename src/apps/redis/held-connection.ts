@@ -133,8 +133,8 @@ export class HeldConnection implements Draining {
   stop(): void {
     this.#finish();
     this.#state = 'stopping';
-    // Assume that the client waits in a blocking command. For such a client, the drainer pauses all writes on the
-    // server. That pause is harmless here, because the other connections are being stopped too.
+    // The search for `WAITS` can miss a blocking command, so assume that there is one. The drainer then pauses all
+    // writes, which is harmless because all connections are stopping.
     this.#mayBeWoken = true;
     this.#readReplies();
     this.#drain();
@@ -153,8 +153,8 @@ export class HeldConnection implements Draining {
     this.#mayBeWoken = WAITS.test(this.#lastRequests?.toString('latin1') ?? '');
     // Keep reading and discard the input, because some clients read no replies until they have written all requests.
     this.#client.resume();
-    // The drainer forgets a connection whose requests are still queued for the server. So add this connection again
-    // when the queue is empty, which is when the callback of an empty write runs.
+    // The drainer gives up on a connection that still has unsent requests. So call `#drain` both now and after the last
+    // request is sent. The callback of an empty write runs at that moment.
     if (this.#server.writableLength > 0) this.#server.write(NOTHING, () => this.#drain());
     this.#drain();
   }

@@ -384,8 +384,8 @@ export class RedisHost implements EngineServer {
    * Reports to the worker that the server died while executing log entry `index`, or while loading a snapshot if
    * `index` is null. Returns `error`.
    *
-   * The reports prevent an endless loop of crashes (R33). After several reports, the worker applies no entries from the
-   * blamed one on. If the snapshot is blamed, the worker fails.
+   * The reports prevent an endless loop of crashes (R33). After several reports, the worker stops applying the log
+   * before the blamed entry. If the snapshot is blamed, the worker fails.
    *
    * A timeout is not reported, because the entry may merely be slow. The next server gets a longer timeout instead.
    */

@@ -192,7 +192,7 @@ class ForwardedConnection {
    */
   finish(): void {
     this.#leader.end();
-    this.#client.resume(); // discard further input, because a client may not read until it has written everything
+    this.#client.resume(); // discard further input: a client that is blocked in a write might never read its replies
   }
 
   /**
@@ -243,8 +243,8 @@ class WaitingClient {
   /**
    * Whether the client has waited so long that its requests must not be executed. The usual limit is WAIT_MILLIS.
    *
-   * The limit is stricter for a client that may have disconnected, because its old requests could overwrite newer ones
-   * that it has sent elsewhere. Such a client is overdue after AT_ONCE_MILLIS, or at once if `#isDelayed` is set.
+   * A client that may have disconnected gets less time, because its old requests could overwrite newer ones that it has
+   * sent elsewhere. Such a client gets no time if `#isDelayed` is set, and AT_ONCE_MILLIS otherwise.
    *
    * A client may have disconnected in two cases:
    * - It has closed its sending side. It may be gone, or may still be reading, as `nc` does.

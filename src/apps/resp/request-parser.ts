@@ -40,7 +40,7 @@ const MAX_LENGTH_LINE = 32;
 const MAX_DECLARED_WORDS = 2 ** 31 - 1;
 const MAX_DECLARED_BYTES = 512 * 1024 * 1024;
 
-/** Each word counts this many extra bytes towards MAX_REQUEST_BYTES, for its length field in a key-value command. */
+/** The key-value store adds a header of this size to each word that it logs. MAX_REQUEST_BYTES includes the headers. */
 const WORD_HEADER_BYTES = 4;
 
 const EMPTY: Buffer = Buffer.alloc(0);

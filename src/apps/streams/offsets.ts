@@ -3,7 +3,7 @@
  *
  * An offset has the form `<origin>_<position>`, two numbers of 16 digits:
  * - The position is twice the number of records before the offset (see POSITIONS_PER_RECORD).
- * - The origin is the id of the log epoch that holds the last record before the offset. Origin 0 fits every stream.
+ * - The origin is the id of the log epoch that holds the last record before the offset. Every stream accepts origin 0.
  *
  * The origin is needed because record indexes are reused after a restore, and after a stream is deleted and created
  * again. Both events begin an epoch with a new id, so an old offset cannot be mistaken for one among the new records.

@@ -475,8 +475,8 @@ export class Chunk implements Span {
   /**
    * Returns this chunk's part of a larger body that holds the records from `start` up to `end`.
    *
-   * The part's length must not depend on `end`. If `measure` runs out of time, the body is sent with an earlier `end`
-   * than the one with which its parts were measured.
+   * Changing `end` must not change the length of the part. `measure` computes the `Content-Length` from these lengths,
+   * and may then lower `end`.
    */
   asPartOf(start: number, end: number): Uint8Array {
     if (mediaTypeOf(this.stream.contentType) !== JSON_TYPE) return this.body;

@@ -125,7 +125,7 @@ export class StreamStore {
   async page(log: string, from: number, limit: number, waitMillis: number, waiter: Waiter): Promise<Page> {
     const query = { log, from, sinceMillis: 0, limit, waitMillis };
     const ask = (question: Uint8Array) => this.#query(question, waiter, waitMillis);
-    // Readers that wait at the end of a stream all want the same page, so they get it from the worker. Other readers
+    // Waiting readers get their page from the worker, which builds the page once for all identical reads. Other readers
     // fetch stored records directly from the scribes.
     return await (waitMillis > 0 ? this.#pages.fromWorker(ask, query) : this.#pages.forReader(ask)(query));
   }

@@ -209,11 +209,14 @@ class OneAtATime {
 
 const FIRE = Uint8Array.of(FIRE_TIMERS);
 /**
- * Limits the log entries that `fireAllDue` writes, not counting those needed for the timers that were already pending.
- * Without a limit, timers that set each other without delay would keep the time from ever advancing.
+ * Stops an endless chain of timers that set each other without delay. `fireAllDue` budgets enough log entries to fire
+ * the pending timers, and throws after this many extra entries.
  */
 const MAX_CHAIN_ENTRIES = 1000;
-/** How long `fireAllDue` pauses if no timer may fire until records of named logs have been flushed (`mustWait`). */
+/**
+ * The pause before `fireAllDue` tries again when timers are blocked (`mustWait`). Timers are blocked while named logs
+ * hold too many unflushed records.
+ */
 const FLUSH_PAUSE_MILLIS = 50;
 
 interface Timers {
@@ -229,9 +232,8 @@ class MovableClock {
   readonly #startedAt: number | null;
   #advancedMillis = 0;
   /**
-   * One function for each pending timeout of `source.setTimer` (below). Calling the function fires the timeout now.
-   * Services set such a timeout to wait for a log timestamp. A timeout runs in real time and would miss a jump of this
-   * clock, so `advance` fires all of them after the jump.
+   * One function for each pending timeout of `source.setTimer` (below). Calling the function fires the timeout early.
+   * The timeouts run in real time, so `advance` must fire them to let the services see that this clock has jumped.
    */
   readonly #sleepers = new Set<() => void>();
 

@@ -154,8 +154,9 @@ export class ScribeCore {
    */
   takes({ id }: SnapshotBase): boolean {
     const { terms } = this.#log;
-    // A snapshot that ends after the last committed entry must have at least that entry's term, because terms never
-    // decrease along a log. Any other snapshot must end at an entry that this log contains.
+    // The snapshot must agree with the committed entries:
+    // - If it ends after `#commit`, its term must be at least that of `#commit`, because terms in a log never decrease.
+    // - If it ends at or before `#commit`, this log must contain the snapshot's last entry.
     const isSound = id.index > this.#commit.index ? id.term >= this.#commit.term : terms.holds(id);
     return this.mayStore && isSound && id.index >= terms.base.index && !this.#jumpsTooFar(id.term);
   }
@@ -550,8 +551,8 @@ export class ScribeCore {
     if (id.term > this.#hardState.current.term) this.#adopt({ term: id.term, votedFor: null });
     if (id.index > this.#commit.index) this.#commit = id;
     this.#log.startAfter(snapshot);
-    // If the leader or the snapshot is faulty, `startAfter` may have dropped the whole log up to and including
-    // `leader.matched`. Forget the match then, so that entries that are gone are not acknowledged.
+    // Never acknowledge entries that are gone. If the leader or the snapshot is faulty, the log may now end before
+    // `leader.matched`.
     const { leader } = this.#currentLeader;
     if (leader !== null && leader.matched.index > this.#log.tail.index) leader.matched = ORIGIN;
     this.#repair.forgetDropped();
@@ -579,8 +580,7 @@ export class ScribeCore {
    */
   #agreed(leader: Leader): EntryId {
     const { terms, durableTail } = this.#log;
-    // A snapshot may have moved the start of this log past `leader.matched`. The leader's log may end before that new
-    // start, so acknowledge no more than `leader.matched`.
+    // Never acknowledge more than `leader.matched`, even if a snapshot has moved the start of this log beyond it.
     if (leader.matched.index < terms.base.index) return leader.matched;
     const held = Math.min(leader.matched.index, durableTail.index);
     const lost = this.#repair.firstIn(this.#commit.index + 1, held);

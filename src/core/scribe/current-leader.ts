@@ -50,7 +50,7 @@ class VotePromise {
   readonly #maxMillis: number;
   /** When the promise ends. It never moves to an earlier time. */
   #until = Number.NEGATIVE_INFINITY;
-  /** The term of the leader that got the promise. A transfer by a leader of an earlier term is no exception. */
+  /** The term of the leader that got the promise. A leader of an earlier term cannot lift the promise by a transfer. */
   #term: Term;
 
   /**

@@ -21,9 +21,9 @@ import type { WorkerState } from './state.ts';
 /** Minimum size of a catch-up read in bytes, used for scribes on a very slow link. */
 const MIN_READ_BYTES = 16 * 1024;
 /**
- * Makes two numbers grow slowly, so as not to overload a link. After a read that has used its whole byte limit:
- * - The byte limit of later reads (`#readBytes`) grows by 1/16.
- * - If the read returned more entries than estimated (`#entriesPerRead`), the estimate rises by 1/16 of the excess.
+ * Reads grow in small steps, so that they do not overload a link. In one step:
+ * - The byte limit of a read grows by 1/16.
+ * - The estimated number of entries per read rises by 1/16 of the amount by which it was too low.
  */
 const GROWTH_DIVISOR = 16;
 /** After this many wrong guesses of the term of one piece's `prev`, the worker stops reading from that donor. */
@@ -298,8 +298,8 @@ export class CatchUp {
 
   /**
    * Requests the entries after `prev`. Returns the new piece, or undefined if no read can start now.
-   * @param before - The index of the last wanted entry, or infinity. If few entries are wanted, the request gets a
-   * lower byte limit. The donor is told only that limit, so its answer may end earlier or later than this index.
+   * @param before - The wanted entries end at this index, inclusive. Infinity means no end. The index only serves to
+   * choose the request's byte limit, so the answer may end earlier or later.
    */
   #ask(prev: EntryId, before: Index): Piece | undefined {
     const hasSpace = this.#underWay().length < MAX_CATCH_UP_READS && this.#pieces.length < 2 * MAX_CATCH_UP_READS;

@@ -121,8 +121,8 @@ export class WorkerCore {
     return this.#state.missingEntry?.index ?? this.#state.halted;
   }
   /**
-   * A committed entry that the leader's log lacks (R31). While no worker leads, a committed entry that even the most
-   * up-to-date scribe lacks. Null if no such entry is known.
+   * A committed entry that the leader's log lacks (R31), or null if none is known. If no worker leads, the log of the
+   * most up-to-date scribe is checked instead.
    */
   get missingEntry(): MissingEntry | null {
     return this.#state.missingEntry;
@@ -475,9 +475,8 @@ export class WorkerCore {
     const { now, options, random } = this.#state;
     if (result.kind === 'won') this.#lead(result.term, result.caughtUp);
     else if (result.kind === 'leader-lives') {
-      // A commit quorum is in contact with a live leader, and its replies prove that no leader was elected in a term
-      // above `result.term`. If this worker has heard of such a leader, the report was false. Forget the reported
-      // leader, or its high term would keep this worker from following the real one (P26).
+      // The election has proved that no leader has a term above `result.term`. Forget any reported leader with a higher
+      // term, because that false report would keep this worker from following the real leader (P26).
       if ((this.#state.leader?.term ?? 0) > result.term) {
         this.#following.forgetLeader();
         this.#electionTiming.leaderSeen(Number.POSITIVE_INFINITY, true);

@@ -24,8 +24,8 @@ const LAG_PER_DOUBLING = 0.0125;
 const MAX_FOR_LAG = 0.25;
 
 /**
- * The answers that the scribes would give to an election probe (a pre-vote). Each report of a lost leader includes one.
- * With a quorum of these `answers`, an election can skip the probe. `since` is the arrival time of the first report.
+ * Lets a worker skip the election probe (the pre-vote), if `answers` come from a quorum. When a scribe reports a lost
+ * leader, the report includes the scribe's answer to a probe. `since` is the arrival time of the first report.
  */
 export interface ProbeResults {
   readonly answers: ReadonlyMap<PeerKey, ProbeReply>;

@@ -401,8 +401,8 @@ export class Election {
     if (reply.reason !== 'granted') this.#state.hearTerm(reply.term);
     const { configuration } = this.#state.configuration;
     const granted = (uuid: StorageUuid): boolean => this.#isGrant(this.#votes.get(scribeKey(uuid)));
-    // Lose if the last stub (`wholeAfter`) is uncommitted, because a leader could not replicate it. `#fetchMissing` has
-    // dropped all uncommitted stubs, but during a transfer the old leader may have sent a new one since.
+    // A leader cannot replicate a stub, so give up if the log has an uncommitted stub. During a leadership transfer,
+    // the old leader may have sent such a stub after `#fetchMissing` ran.
     if (this.#state.log.wholeAfter.index > this.#state.commit) return LOST;
     // The log can end in a term above the election's term only if a faulty peer has sent such entries. This worker
     // could append nothing after them, because terms in a log never decrease.

@@ -25,9 +25,9 @@ const APPEND_COST_BYTES = 4096;
  * - `probe` searches for the last entry that both logs share, one message at a time.
  * - `replicate` streams entries within a bounded window.
  * - `fetch` waits while the follower reads, from a scribe, entries that the leader no longer has in memory (R16).
- * - `relay` is for a learner that joins when the leader already streams to `maxFedLearners` learners. With each
- *   heartbeat, the leader names a scribe from which the learner reads the committed entries. While the log grows
- *   slowly, the leader also sends those entries itself (see `#sendIfQuiet`).
+ * - `relay` saves the leader work: each heartbeat tells a learner to read the committed entries from a scribe. A new
+ *   learner gets this mode if the leader already streams to `maxFedLearners` learners. While the log grows slowly, the
+ *   leader still sends the committed entries itself (see `#sendIfQuiet`).
  *
  * Invariant: `match < next ≤ the leader's last index + 1`.
  */
@@ -328,10 +328,11 @@ export class Followers {
   }
 
   /**
-   * Starts the admission of a non-voter. A new scribe stores nothing until a leader tells it that it is a member. The
-   * leader must first have a quorum confirm that it still leads (R26). Otherwise an outdated leader could admit a
-   * scribe that it still sees as a non-voter, but that has since become a voter and then had its disk erased. Having
-   * forgotten its vote, that scribe could vote twice.
+   * Starts the admission of a non-voter. A quorum must first confirm that this worker still leads (R26). Without that
+   * check, a scribe could vote twice:
+   * 1. The non-voter becomes a voter under a newer leader, and votes.
+   * 2. The scribe's disk is erased, so the scribe forgets its vote.
+   * 3. The outdated leader still sees a non-voter, and admits the scribe again.
    */
   #awaitAdmission(key: PeerKey): void {
     if (!this.#isNonVoter(key)) return;
@@ -449,9 +450,8 @@ export class Followers {
   }
 
   /**
-   * Returns the entry after which the leader can send this follower the log from memory. For a learner, that is the
-   * base of the log in memory. For a scribe, it is the last batch that the leader has only as a stub, if there is one,
-   * because a scribe needs the content that a stub lacks.
+   * Returns the last entry that the leader cannot send to this follower. The leader cannot send entries that it has
+   * dropped from memory. A scribe also cannot be sent a stub, because a scribe needs the batch's content.
    */
   #baseFor(key: PeerKey): EntryId {
     const { log } = this.#state;

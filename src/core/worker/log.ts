@@ -12,9 +12,10 @@ import { type Batch, type EntryId, type Index, isStub, lastIndex } from '../type
 /** Dropped batches leave empty slots at the front of the array. The slots are removed once there are this many. */
 const COMPACT_AFTER = 1024;
 /**
- * Batches that all followers already have are called "shared". A leader keeps them only while its log is at most this
- * large, in case a learner reconnects and turns out to need them. The limit is small so that their buffers are soon
- * reused or freed: buffers that outlive V8's young generation cause full garbage collections.
+ * A leader drops shared batches while its log is larger than this. A batch is "shared" if all scribes and all connected
+ * learners have it. A few shared batches are kept, because a learner that reconnects may need them.
+ *
+ * The limit is small, because buffers that outlive V8's young generation cause full garbage collections.
  */
 const SHARED_BYTES = 64 * 1024;
 

@@ -46,8 +46,8 @@ export class Reconfiguration {
     }
     if (isSingleEntry) this.#waitingForCommit.push(request);
     else {
-      // If requests are waiting here, an earlier change is in progress. `planChange` then returns `append` only for the
-      // removal of a scribe that is still joining. That removal cancels the earlier change, so refuse those requests.
+      // Refuse the waiting requests, if any, because the new configuration cancels their change. Only the removal of a
+      // joining scribe can cancel a change (see `planChange`).
       if (plan.kind === 'append') this.#answer('refused', 'the change was cancelled');
       this.#waiting.push(request);
     }

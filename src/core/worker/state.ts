@@ -297,8 +297,8 @@ export class WorkerState {
 
   /**
    * Records that the state machine has applied the entries up to `index`, so that the log may drop them from memory.
-   * @param shared - The last index that all followers have, or 0 if this worker is not the leader. Entries up to this
-   *   index are dropped sooner.
+   * @param shared - The last index that all followers have, or 0 if this worker is not the leader. Later entries stay
+   *   in memory longer, because a follower may still need them.
    */
   markApplied(index: Index, shared: Index): void {
     assert(index <= this.#commit, 'only committed entries are applied');
@@ -317,7 +317,7 @@ export class WorkerState {
 
   /**
    * Reports that this worker needs a snapshot, because the next entries were dropped and no scribe can supply them.
-   * Does nothing if this worker has already reached `start`: its log contains that entry, or it has committed that far.
+   * Does nothing if this worker already has the given entry in its log, or has committed up to that entry's index.
    * @param start - The last entry that a scribe says it has dropped.
    */
   outdated(start: EntryId): void {
@@ -379,10 +379,10 @@ export class WorkerState {
   /** Chooses the active configuration again, after the log or the reports of other servers have changed. */
   #updateConfiguration(): void {
     const logged = this.#loggedConfigurations.at(-1);
-    // First choose between the two configurations that other servers have reported. `#heardConfiguration` wins only if
-    // its entry is newer than the last entry of `#newestLog`. Otherwise the configuration of `#newestLog` is right:
-    // - If that log contains the entry of `#heardConfiguration`, it has the same configuration or a later one.
-    // - If that log lacks the entry, it comes from a later leader that did not have the entry.
+    // `heard` is the configuration according to other servers. A reported log overrules a reported configuration,
+    // unless the configuration is newer than the log's last entry. This is safe in both cases:
+    // 1. The log contains the reported configuration. Then the log's last configuration is the same or a later one.
+    // 2. The log lacks the reported configuration. Then a later leader wrote the log without that configuration.
     const isPast = compareIds(this.#heardConfiguration.id, this.#newestLog.tail) <= 0;
     const heard = isPast ? this.#newestLog.configuration : this.#heardConfiguration;
     const isHeard = logged === undefined || (compareIds(heard.id, logged.id) > 0 && !this.#refutes(heard.id));

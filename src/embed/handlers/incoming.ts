@@ -46,7 +46,7 @@ export function fromNode(converted: Request, resolve: Resolve, connection: NodeC
     // The path comes from the raw request, because that is the path that the application's middleware has checked. The
     // URL of `converted` may have another path, because `..` is already resolved in it.
     head: headOf(raw),
-    // A middleware may have removed a header that clients must not set. `rawHeaders` would still have that header.
+    // Copy `raw.headers`, so that a header that a middleware has removed does not reappear in `request`.
     request: {
       raw,
       headers: Object.fromEntries(Object.entries(raw.headers).map(([name, value]) => [name, value?.toString()])),

@@ -29,9 +29,8 @@ type PageInput = {
   readonly streams: StreamsReport | null;
 };
 
-// `answers` supplies the data of the admin pages, and is created on first use. It includes the status and metrics of
-// everything in `ports`. The only entry there is `http`, through which `answersOf` passes on the latest
-// `StreamsReport`. `ports` and `answers` can be module variables, because a thread runs only one node.
+// The sources of extra status and metrics for the admin pages. The only source is `http`, the HTTP streams.
+// A thread runs only one node, so module variables are safe here.
 const ports = {};
 let answers: Promise<Answers> | null = null;
 

@@ -313,9 +313,9 @@ export class Links {
   }
 
   /**
-   * Keeps a leader from being woken by append replies that cannot yet advance its commit index, `commit`. The addon
-   * holds back ordinary acknowledgements on native links until `quorum` scribes have stored entries beyond that index,
-   * or until 2 ms have passed. Pass a `quorum` of 0 to hold back nothing.
+   * Reduces how often the addon wakes a leader. The addon holds back append replies that report only a higher durable
+   * index. The wait ends when `quorum` scribes have stored entries beyond the commit index `commit`, or after 2 ms.
+   * Pass a `quorum` of 0 to hold back nothing.
    */
   awaitQuorum(quorum: number, commit: Index): void {
     // Replies on links that are not native bypass the addon, so it must not wait for those scribes.
@@ -358,8 +358,8 @@ export class Links {
   }
 
   /**
-   * Returns a BAD_CERTIFICATE error if a rejected certificate is the cause at more than half of the dialled addresses
-   * that this server cannot reach. Otherwise returns null.
+   * Looks at the dialled addresses that this server cannot reach. Returns a BAD_CERTIFICATE error if more than half of
+   * them failed because a certificate was rejected. Otherwise returns null.
    */
   get refusal(): ScriptoriumError | null {
     const failing = [...this.#wanted.values()].filter(({ state }) => state !== 'up' && state !== 'covered');

@@ -85,7 +85,7 @@ export class PeerLink implements LinkHandlers {
    * a receive buffer that has been reused.
    */
   #lastAppend: Append | null = null;
-  /** The time at which the current wait of `REPEAT_MILLIS` began; 0 unless a large message is arriving. */
+  /** When `partial` last simulated a heartbeat, or else when the large message began to arrive. 0 between messages. */
   #partsSince = 0;
   #sweeps = 0;
   #ended = false;

@@ -87,11 +87,11 @@ const NO_SOURCE: readonly string[] = ['RANGE_GONE', 'BEYOND_TAIL', 'CORRUPT'];
 const OTHERS_MILLIS = 2000;
 
 /**
- * Waits until `quorum` scribes have built a data blob from its plan. Resolves with the scribes that have succeeded and
- * those that have failed, as `askQuorum` does.
+ * Waits for the scribes to build a data blob from its plan. Resolves with the scribes that have succeeded and those
+ * that have failed, as `askQuorum` does.
  *
- * It does not wait long for slow scribes if the caller could fall back to a plain `write`. That is so once a quorum of
- * scribes has either succeeded or failed with a code in NO_SOURCE. The other scribes then get at most `OTHERS_MILLIS`.
+ * A slow scribe must not keep the caller from falling back to a plain `write`. So once the successes plus the failures
+ * in NO_SOURCE add up to `quorum`, the remaining scribes get at most OTHERS_MILLIS.
  */
 function assembleOn(scribes: readonly Peer[], quorum: number, call: BlobCall): Promise<Gathered<Peer>> {
   const answers: Peer[] = [];

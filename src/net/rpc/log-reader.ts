@@ -312,12 +312,14 @@ class ClusterReader {
   }
 
   /**
-   * Polls all scribes once a second while reading from the scribe at `address`. Abandons that scribe, by aborting
-   * `visit`, in two cases:
-   * - The scribe lags. At the previous poll, another scribe already knew that the next entry is committed. Yet this
-   *   scribe has stalled, or has nothing more to deliver.
-   * - Time is up. The caller has waited for GIVE_UP_MILLIS, and this scribe is not among the `#holders`. This case does
-   *   not apply if `end` is Infinity.
+   * Abandons the scribe at `address` if the scribe lags, or if the wait is hopeless. Checks once a second.
+   *
+   * The scribe lags if both of these are true:
+   * - The scribe has stalled, or knows of no further committed entry.
+   * - At the previous poll, another scribe already knew that the next entry is committed.
+   *
+   * The wait is hopeless after GIVE_UP_MILLIS if the scribe is not among the `#holders`. If `end` is Infinity, the wait
+   * is never hopeless.
    */
   #watch(address: string, end: Index, visit: AbortController): void {
     /** The highest commit index of another scribe at the previous poll; 0 if no other scribe has the next entry. */

@@ -163,8 +163,8 @@ export async function listObjects(
     const { objects } = await ask(holder, { kind: 'listObjects' }, 'objectList');
     return { address: holder.address, objects };
   };
-  // If the scribes have changed their addresses, `holders` may list each scribe under both its old and its new address.
-  // Half of the addresses are then certain to fail. So do not give up as long as half of them can still answer.
+  // The last argument keeps `askQuorum` waiting even if half of the addresses fail. Half of them do fail if the scribes
+  // have moved, and `holders` lists both the old and the new address of each scribe.
   const gathered = await askQuorum(holders, enough, list, Math.min(enough, holders.length / 2));
   return { ...gathered, asked: holders.length };
 }

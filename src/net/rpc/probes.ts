@@ -33,8 +33,8 @@ export interface Usage extends ProcessTimes {
 }
 
 /**
- * Round trips are measured at least `count` times, and for at least `millis`. A fast link needs the minimum time,
- * because its first few hundred round trips are slowed by the warm-up of the JIT compiler.
+ * Round trips are measured at least `count` times, and for at least `millis`. On a fast link, `count` alone would end
+ * the measurement before the JIT compiler has warmed up.
  */
 const ROUND_TRIPS = { count: 5, millis: 150 };
 /** Throughput is measured for this many milliseconds, plus the time of `FILL_ROUND_TRIPS` round trips. */

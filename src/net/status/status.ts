@@ -234,8 +234,8 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   /** The settings of the running code, as they were given. The hash `code` covers them. Absent if there are none. */
   readonly machineSettings?: Readonly<Record<string, unknown>>;
   /**
-   * The major version of Node.js on the leader that answered the commands which this worker applied last. Absent if the
-   * log does not record the version, or if the state machine's results cannot depend on the version.
+   * The major version of Node.js that originally ran the last applied commands, on the leader of that time.
+   * Absent if the log does not record the version, or if the state machine's results cannot depend on the version.
    */
   readonly answeringNodeMajor?: number;
   /**
@@ -248,8 +248,8 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   /** How much memory the state needs, as last measured; null until the first garbage collection. */
   readonly memory: MemoryUse | null;
   /**
-   * This worker's newest state hashes, oldest first, for tools such as `stress`. Each is a checksum of all command
-   * results, followed by the result of the state machine's optional `digest` method.
+   * This worker's newest state hashes, oldest first, for tools such as `stress`. Each hash is a text that begins with
+   * a checksum of all command results. If the state machine has a `digest` method, that method's result is appended.
    */
   readonly digests: readonly StateDigest[];
   /** The number of client sessions in the state. Sessions make sure that a repeated call is applied only once (C01). */

@@ -239,7 +239,7 @@ export class Credentials {
     return this.#material.name;
   }
 
-  /** When the certificate that expires at `endsMillis` became valid, in milliseconds since 1970. */
+  /** When the first-expiring certificate of our chain became valid, in milliseconds since 1970. */
   get startsMillis(): number {
     return startOf(firstToEnd(this.#material.chain));
   }

@@ -1,8 +1,9 @@
 /** Explains in plain words why a TLS connection failed. OpenSSL's own messages mostly point into its source code. */
 
 /**
- * The explanation for each error code. "Its certificate" means the peer's certificate. Do not reword "of an unknown
- * authority". Callers that make their certificates from a secret look for that phrase, and replace it.
+ * The explanation for each error code. "Its certificate" means the peer's certificate.
+ *
+ * Do not reword "of an unknown authority": by-secret.ts and peer-query.ts search for that phrase.
  */
 const REASONS: ReadonlyMap<string | undefined, string> = new Map([
   ['ERR_SSL_HTTP_REQUEST', 'the caller connected without TLS'],

@@ -138,8 +138,8 @@ export class NativeTlsSocket extends Duplex implements SecureSocket {
   #exchange(arrived: Buffer, toSend: Buffer): void {
     if (this.#session === undefined || this.destroyed) return;
     const { plain, encrypted, isEstablished, isEnded, failure: reason } = this.#session.exchange(arrived, toSend);
-    // This stream writes only a few bytes before the addon takes over the connection, too few to fill the socket's
-    // write queue. If the queue is full anyway, the peer keeps provoking TLS replies and never reads them.
+    // Disconnect a peer that provokes TLS replies and never reads them. Only such a peer can fill the write queue,
+    // because this stream itself writes just a few bytes.
     if (encrypted !== null && this.below.writableNeedDrain)
       this.destroy(failure('ECONNRESET', 'the peer does not read what is sent to it'));
     else if (encrypted !== null && this.below.writable) this.below.write(encrypted);

@@ -48,8 +48,8 @@ export class Secret {
       new ScriptoriumError('BAD_OPTION', `${subject} ${why}; run \`openssl rand -hex 32\` to make a secret`);
     if (typeof given !== 'string' && !isUint8Array(given)) throw bad('is neither a string nor bytes');
     const text = Buffer.from(given).toString('latin1');
-    // Surrounding white space does not count towards the length of a printable secret. It does count in binary data:
-    // 32 random bytes may happen to begin or end with white space, and must not be refused as too short.
+    // The length check trims only printable secrets. 32 random bytes may happen to begin or end with white space, and
+    // must not be refused as too short.
     const { length } = /^[\s -~]*$/.test(text) ? text.trim() : text;
     if (length < MIN_BYTES) throw bad(`has ${length} bytes, but must have at least ${MIN_BYTES}`);
     const { deriveAuthority } = await import('./issue.ts');

@@ -28,8 +28,8 @@ const DIAL_ROUND_TRIPS = 4;
 export interface LeaderFinderOptions extends Omit<ConnectionOptions, 'address' | 'toldOfWorkers' | keyof Access> {
   readonly access: Access;
   /**
-   * If true, the client learns the addresses of other workers. If false, it uses only the given addresses. Its attempts
-   * to connect then time out sooner, so that the caller can move on to newer addresses.
+   * If true, the client learns the addresses of other workers. If false, the client uses only the given addresses, and
+   * gives up sooner on an attempt to connect.
    */
   readonly discover: boolean;
   /** Runs before each attempt to connect. If it rejects, the attempt fails with that error. */
@@ -510,8 +510,8 @@ class RelayFallback {
   }
 
   /**
-   * Records that `address` has answered. `used` is the connection on which the client sends its requests. The worker on
-   * `used` is asked to stop relaying if the leader to which it relays no longer counts as unreachable.
+   * Records that the worker at `address` is reachable, and ends relaying that is no longer needed.
+   * @param used - The connection on which the client sends its requests.
    */
   reached(address: string, used: Connection | null): void {
     if (address === this.#unreached) this.#unreached = null;

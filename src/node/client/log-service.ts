@@ -38,8 +38,10 @@ export interface LogService {
   /**
    * Appends one command of at most 1 MiB. Resolves when a quorum of scribes has fsynced it and the state machine has
    * applied it. Commands that are proposed in one tick with equal options are sent together, which is much faster.
-   * Their results may total at most 8 MiB. The results of one batch of the log, which may hold the commands of several
-   * callers, may total at most 16 MiB.
+   *
+   * Results have two size limits:
+   * - 8 MiB in total for the commands that one caller sends together;
+   * - 16 MiB in total for one batch of the log, which may hold the commands of several callers.
    * @example const { index, result } = await client.propose(Buffer.from('add 5'), { deadlineMillis: 2000 });
    * @throws COMMAND_FAILED with the state machine's message, and its `code` as `cause.code`; TOO_LARGE, with outcome
    * `executed` if only the result was dropped; MEMORY_FULL, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED,

@@ -39,7 +39,7 @@ type Send = (call: Call<Proposed>, commands: EncodedCommands) => void;
  * What a proposer sends:
  * - `command`: ordinary commands, numbered in a session.
  * - `synthetic`: a benchmark's load, which needs no session.
- * - `unnumbered`: commands for a second proposer in another thread, which numbers them (see `proposeFor`).
+ * - `unnumbered`: commands without a number. The worker's thread numbers them later, in `proposeFor`.
  */
 type Kind = 'command' | 'synthetic' | 'unnumbered';
 

@@ -1,7 +1,7 @@
 /**
- * Extends the public contract (contract.ts) for built-in state machines, which also learn where the out-of-line values
- * of commands are stored. A state machine gets commands with such values only if its service stores data blobs, and
- * only a built-in service can do that (see ../worker/built-in-service.ts).
+ * Extends the public contract (contract.ts), so that a built-in state machine learns where out-of-line values are
+ * stored. The extension is internal, because only a built-in service can allow commands to have such values (see
+ * ../worker/built-in-service.ts).
  *
  * Do not rename `body` (an out-of-line value), `pack` (a data blob) or `packOpened`. Logs, snapshots and archives
  * contain bundles that use these former names, and a worker must still be able to run those bundles.

@@ -70,9 +70,8 @@ async function bundleSource(entry: string, onPath?: (path: string) => void): Pro
     const runtime = await runtimeOf(built);
     if (runtime === null) return { hash: hashOf(built.text), ...built, packages: [...packages.values()] };
     if (!hasExports) throw wrongPlace(entry, `${entry} does not export its state machine`);
-    // The bundle uses the runtime of `defineMachine`, so this is a typed machine. Its libraries must see an empty
-    // `process.env`, which `unmarkHostGlobals` arranges below, but only for the global `process`. So if any file
-    // imports `node:process`, bundle again with a plugin that redirects that import to the global.
+    // From here on, the machine is a typed machine. Its libraries must see an empty `process.env`. A later step hides
+    // the environment of the global `process` only, so redirect imports of `node:process` to that global.
     const importsProcess = imports.some(({ specifier }) => PROCESS_MODULE.test(specifier));
     const joined = importsProcess ? await joinFiles(esbuild, entry, [PROCESS_AS_GLOBAL, ...plugins]) : built;
     // esbuild keeps some line breaks and comments of the source, so reformatting the source would change the hash. To
@@ -81,8 +80,7 @@ async function bundleSource(entry: string, onPath?: (path: string) => void): Pro
     //    `checkHostAccess` can find those uses.
     // 2. In a uniform layout, and without the marks.
     //
-    // Byte-level machines are not reprinted, because their hashes would then differ from those that existing logs have
-    // recorded. Moving to another hash takes a code upgrade, which a machine without snapshots cannot have.
+    // Do not extend this reprinting to byte-level machines. Their hashes must stay as existing logs have recorded them.
     const dense = await printAgain(esbuild, joined.text, joined.map, {
       minifyWhitespace: true,
       define: MARK_HOST_GLOBALS,

@@ -60,8 +60,8 @@ export interface MachineRuntime {
   /** Returns the text with the runtime's version added, so that the bundle's hash covers that version. */
   seal(text: string): string;
   /**
-   * Returns the text `sealed` as each earlier, still supported version of the runtime would have sealed it. A worker
-   * hashes these texts to recognize code that differs from its own only in the seal.
+   * Returns older variants of a sealed text: one for each earlier runtime version that is still supported. A worker
+   * hashes the variants to recognize its own code under an older seal.
    */
   earlierSeals(sealed: string): string[];
   /** Calls `evaluate`, which runs a bundle's top level. Rejects if an unsupported version has sealed the bundle. */

@@ -113,10 +113,7 @@ export interface MachineHostOptions extends MachineOptions, Pick<MachineThreadOp
   readonly library?: CodeLibrary;
   /** Names of the worker's services. A machine that requires an unlisted service is refused. Omit for no check. */
   readonly services?: readonly string[];
-  /**
-   * A code upgrade that is not in the log yet, for a dry run that replays the log. Wherever the log names the upgrade's
-   * old code, the host runs the upgrade's new code as a "stand-in".
-   */
+  /** The code upgrade that a dry run tests. The host replays the log with the new code in place of the old code. */
   readonly standIn?: StandIn | undefined;
   /** Called with a sample of the errors that the state machine's `apply` and `read` throw, for logging. */
   threw?(error: ThrownError): void;
@@ -164,7 +161,7 @@ export class MachineHost {
   observer: { applied(reports: Reports): void; changed(): void } | null = null;
   /** Called with the state hashes that were computed during a call of `apply`, before that call resolves. */
   onStateHashes: ((stateHashes: readonly StateHash[]) => void) | null = null;
-  /** The leader's major version of Node.js at the time of the restored snapshot; 0 if the snapshot does not say. */
+  /** The leader's major version of Node.js, as recorded in the restored snapshot. 0 if none is recorded. */
   restoredNodeMajor = 0;
   /** Tracks which code the log prescribes. Null until the thread has loaded the module. */
   #code: RunningCode | null = null;
@@ -378,8 +375,8 @@ export class MachineHost {
    * 1. This call records the upgrade in `library.standIns`, which outlives this host, and rejects.
    * 2. The worker starts a new host, which replays the log.
    * 3. Where an earlier entry names the old code, the new host finds the record, and loads the new code as a stand-in.
-   * @param position - The log index at which the loaded code will start to run. Recorded upgrades count only if they
-   * come after this index. Before restoring a snapshot, pass the index of that snapshot.
+   * @param position - Where in the log the host continues. Only a later upgrade can supply a stand-in. If a snapshot
+   * will be restored next, pass the snapshot's index.
    * @throws CODE_MISSING if the code cannot be found or loaded here, or the log is for another state machine.
    * STATE_MACHINE_FAILED if the upgrade requires a replay, or if passing the state on fails, which ends the thread.
    */

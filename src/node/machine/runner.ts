@@ -70,9 +70,9 @@ export class Runner {
   /** The leader's major version of Node.js, as last recorded in the log; 0 if none. It is stored in snapshots. */
   nodeMajor = 0;
   /**
-   * No applied command has a higher index than this. A log reader that wants only later commands can therefore start
-   * from a snapshot of this state, and misses none. The entry that ends a restore of the cluster counts as a command.
-   * Snapshots store this index only once `nodeMajor` is set.
+   * An upper bound on the index of the last applied command. A log reader checks this bound to see whether starting
+   * from a snapshot would skip a command that the reader wants. The entry that ends a cluster's restore counts as a
+   * command.
    */
   lastCommandIndex = 0;
 

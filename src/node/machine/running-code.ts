@@ -94,8 +94,7 @@ export class RunningCode {
     // If both are bundles, `MachineHost` compares their names later, once it has loaded the logged bundle.
     if (isOwnBundled && isLoggedBundled) return;
     if (!isLoggedBundled && logged.file === name) return;
-    // Restoring a snapshot also makes a naming command. For a snapshot from an earlier release, that command may have a
-    // file name and no hash. Any bundled machine may continue from such a snapshot.
+    // Any bundled machine may continue from an old snapshot that identifies its machine only by a file name.
     if (isOwnBundled && logged.hash === ANY_HASH && MODULE_FILE.test(logged.file)) return;
     throw logIsForOtherMachine(logged.file, name);
   }

@@ -34,7 +34,7 @@ const MAX_SPAN = 256 * 1024;
  * sessions still detect repeated calls.
  */
 export const MAX_RESULTS_BYTES = 64 * 1024 * 1024;
-/** The result of a command is not kept if it is larger than this. The command is still not applied twice. */
+/** An answer leaves out any result that is larger than this. The command is still not applied twice. */
 export const MAX_KEPT_ANSWER_BYTES = 64 * 1024;
 /** Consecutive equal results of up to this size share one copy. */
 const MAX_SHARED_BYTES = 32;
@@ -116,8 +116,7 @@ export class Sessions {
     if (session === undefined) return;
     let kept: Uint8Array | null = null;
     if (end - start <= MAX_KEPT_ANSWER_BYTES) kept = this.#keep(results, start, end);
-    // Together, the results exceed the limit. Drop only those that exceed it on their own, because a client may have
-    // combined the commands of unrelated callers into this call.
+    // A call may combine the commands of unrelated callers, so keep the small results and drop only the oversized ones.
     else if (count > 1)
       kept = this.#keep(withoutLargeResults(results.subarray(start, end), count, MAX_KEPT_ANSWER_BYTES));
     this.#add(session, sequence - session.base, { firstIndex, count, results: kept });

@@ -23,8 +23,8 @@ export interface MachineBatch {
   /** The indexes of poison entries that an operator has told the cluster to skip. Their result is an error. */
   readonly skipped?: readonly number[] | undefined;
   /**
-   * Tells the state machine which data blob collects out-of-line values from now on. If this batch begins such a data
-   * blob, this is the blob's id. For a no-op it is 0, meaning none, because a no-op closes any open data blob.
+   * Set if the batch changes which data blob collects out-of-line values. A batch that begins a data blob has the
+   * blob's id here. A no-op has 0 here, because no data blob is open after a no-op.
    */
   readonly opens?: number | undefined;
   /** Set if this batch marks the point at which a restore or a recovery made this cluster out of an older one. */

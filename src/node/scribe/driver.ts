@@ -190,8 +190,8 @@ export class ScribeDriver {
   }
 
   /**
-   * Tells the core which entries cannot be read, so that it fetches good copies (R29). Reports each range that the
-   * store still lists as damaged, if it overlaps the given range. Without an argument, reports all damaged ranges.
+   * Reports damaged entries to the core, so that the core fetches good copies (R29). The store knows which ranges are
+   * damaged. If `from` and `to` are given, only the ranges that overlap those indexes are reported.
    */
   damaged({ from, to }: IndexRange = { from: 0, to: Number.POSITIVE_INFINITY }): void {
     for (const still of this.#store.damage()) {

@@ -196,7 +196,7 @@ export class ScribeHost implements LogHost {
     return [...this.metrics.alarms.list(), ...(this.security.credentials?.alarms ?? [])];
   }
 
-  /** The numbers of all logs that the journal has records of. */
+  /** Returns the id of each sublog in the journal. */
   sublogs(): readonly number[] {
     return this.#journal.sublogs();
   }

@@ -240,9 +240,8 @@ export class JournalStore implements LogStore {
   }
 
   read({ from, to, maxBytes, stubsThrough = 0 }: ReadLog, done: (batches: readonly Batch[]) => void): void {
-    // A stub is a bulk batch without its content. The caller accepts stubs only up to the index `stubsThrough`, but
-    // `readStubs` turns every bulk batch into a stub. So its result must end before the first bulk batch after that
-    // index.
+    // The caller needs the content of all bulk batches after `stubsThrough`. But `readStubs` leaves that content out,
+    // so a read of stubs must stop at the first such batch.
     const firstBulk = (after: number): number => this.findBulk(after + 1, to)?.index ?? to + 1;
     const asStubs = from <= stubsThrough;
     const last = asStubs ? firstBulk(stubsThrough) - 1 : to;

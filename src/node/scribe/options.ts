@@ -37,9 +37,9 @@ export interface ScribeNodeOptions extends ServerOptions {
    */
   readonly maxLeaseMillis?: number;
   /**
-   * Limits what this scribe keeps only because the archive does not have it yet, in bytes. The limit applies separately
-   * to log entries and to data blobs. Beyond the limit, or when the disk runs short, the scribe drops that data. The
-   * archive then has a gap, and continues from a snapshot.
+   * How many bytes may wait for the archive on this scribe. The limit applies separately to log entries and to dead
+   * data blobs. Beyond the limit, or when the disk runs short, the scribe drops old data without waiting. The archive
+   * then has a gap, and continues from a snapshot.
    * @defaultValue 16 GiB
    */
   readonly maxUnarchivedBytes?: number;

@@ -63,17 +63,18 @@ export interface BuiltInContext extends WorkerContext {
   /** How much memory the state needs; null until it is measured. */
   memory(): MemoryUse | null;
   /**
-   * Calls `callback` after `millis`, for code that waits until the log's clock (`loggedMillis`) reaches some time.
-   * Unlike `wakeAt`, it works on any worker, not only the leader. The timer fires early if a test moves the clock, so
-   * the callback must check the time again. Returns a function that cancels the timer.
+   * Calls `callback` after a delay of `millis`. Returns a function that cancels the timer.
+   *
+   * Use this timer on any worker to wait until `WorkerContext.loggedMillis` reaches some time. The callback must check
+   * the time again, because the timer fires early if a test moves the clock.
    */
   setLoggedTimer(millis: number, callback: () => void): () => void;
   /**
-   * Like `readApplied`, but for a query that two workers with equal states may answer differently, for example because
-   * they restored the state at different times.
+   * Like `readApplied`, but the query is never used to verify a snapshot.
    *
-   * To verify a snapshot, the worker repeats some recent queries and compares the answers. Such a query could fail that
-   * check, so this method keeps it out of the check. The service must not let clients send such a query.
+   * Use this method if two workers with equal states may answer the query differently. Verification repeats recent
+   * queries and compares the answers, so this query could make a good snapshot fail. The service must not let clients
+   * send this query.
    */
   readHint(query: Uint8Array): Promise<Uint8Array>;
 
@@ -117,11 +118,12 @@ export interface BuiltInContext extends WorkerContext {
    * Calls the hook `BuiltInService.liveDataBlobs` of the service that stores data blobs. Resolves with null if there is
    * no such service. Rejects with NO_LEADER while a service that may store data blobs is down.
    *
-   * The answer must come from the code that is in force at `index`, because the state machine's code decides which
-   * services run. So this method first waits until the worker has applied the entry `codeSince`.
+   * The worker first catches up with the code that is in force at `index`, because that code decides which services
+   * run.
    *
    * @param index Passed to the hook, which returns the data blobs that the state needs at this entry or later.
-   * @param codeSince Any entry such that no code upgrade lies between it and `index`. Default: `index`.
+   * @param codeSince The entry that the worker must apply before it calls the hook. Default: `index`. An earlier entry
+   *   is enough if no code upgrade lies between that entry and `index`.
    */
   liveDataBlobs(index: Index, codeSince?: Index): Promise<LiveDataBlobs | null>;
   /** The archive that the cluster's configuration names, as a source of data blobs; null if there is no archive. */
@@ -194,10 +196,9 @@ export interface StoredHistory {
    * Lists the scribes' data blobs once, and resolves with a function that reads any data blob that was complete at that
    * time.
    *
-   * A scribe that missed the end of a data blob does not know that its copy is too short. If the other scribes have
-   * deleted the data blob as dead or cold, a read could return that short copy. `verifiesEnd` prevents this: the read
-   * then rejects unless the scribes that still have a copy overlap with every quorum. Some quorum stored the complete
-   * data blob, so the overlap ensures that one of the remaining copies is complete.
+   * Pass `verifiesEnd` to the returned function to rule out an incomplete copy. The read then rejects if so few scribes
+   * have the data blob that all their copies could be too short. The check is needed because a scribe cannot tell that
+   * it has missed the end of a data blob, and the complete copies may have been deleted.
    */
   dataBlobReader(): Promise<(id: number, verifiesEnd?: boolean) => Promise<readonly Uint8Array[]>>;
   /** Lists the data blobs of each scribe of the cluster. Scribes that do not answer in time are left out. */

@@ -43,8 +43,8 @@ export async function changeMembers(
       const { outgoing: _, ...goal } = plan.configuration;
       if (change.kind === 'remove')
         await awaitReplicated(access, leaving.address, storageOf(goal), configuration.coldThrough);
-        // Skip `verifyLastCopies` while a new scribe is joining (`target` is set). Only that new scribe can be removed
-        // then, and it cannot have the only copy of a data blob.
+      // The check is not needed while a scribe is joining (`target` is set). The joining scribe is the only one that
+      // can be removed at that time, and a joining scribe never has the only copy of a data blob.
       if (cold?.through && configuration.target === undefined)
         await verifyLastCopies(access, leaving, configuration.scribes, cold);
     }
@@ -56,9 +56,8 @@ export async function changeMembers(
     const current = () => driver.core.configuration.configuration;
     const leaves = (): boolean => !keepsStore(current(), change.archive);
     const { quorum } = storageOf(current());
-    // The cluster must not leave an archive that has the only copy of a data blob. So the change is refused while the
-    // cold mark (`coldThrough`) is set, which lets scribes delete cold data blobs. Even if the mark is no longer set,
-    // the scribes may have deleted some just before it was withdrawn. So also ask them which data blobs they have.
+    // The cluster must keep its archive while a data blob exists only there. So ask the scribes which data blobs they
+    // lack. The cold mark alone does not tell: scribes may have deleted data blobs just before the mark was removed.
     const absent =
       leaves() && current().archive?.tiering ? await dataBlobsOnNoScribe(access, members.voterAddresses, quorum) : [];
     // Read the cold mark only now, because data blobs may have become cold while the scribes were asked. For the same

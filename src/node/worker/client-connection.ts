@@ -69,8 +69,10 @@ export interface ClientBackend {
   /** Resolves when the order to skip a log entry is committed. */
   skip(index: Index): Promise<void>;
   /**
-   * Carries out one step of a deploy: a dry run (`try`), or appending the code upgrade to the log (`order`, `replay`).
-   * After appending, resolves once this worker runs the new code.
+   * Carries out one step of a deploy:
+   * - `try` tests the new code on a copy of the state.
+   * - `order` appends the code upgrade to the log, and resolves once this worker runs the new code.
+   * - `replay` is like `order`, but the new code rebuilds the state by replaying the log.
    * @param condition For `order`: a query that the new code must first answer without an error, on a copy of the state.
    */
   upgradeCode(to: OfferedCode, step: CodeUpgradeStep, condition?: Uint8Array): Promise<void>;

@@ -122,8 +122,7 @@ export class WorkerDriver {
     const { timestampMillis, role } = this.#core;
     if (timestampMillis > before && role !== 'leader') this.#options.loggedClock.observeTimestamp(timestampMillis);
     this.#perform(effects, now);
-    // After a long silence of the leader, `clusterView` says that nobody serves. A message that ends this silence thus
-    // changes the view, so notify its listeners. `heard` describes the last message from a leader before this step.
+    // Announce that the cluster has a leader again, if this step has ended a long time without a message from a leader.
     if (this.#core.heard !== heard && !isRecent(heard, now)) announceChange();
     for (const observer of this.#observers) observer.stepped?.(effects, event);
     if (effects.outdatedBy !== null) this.#outdated(effects.outdatedBy);
@@ -382,7 +381,7 @@ export class WorkerDriver {
    */
   #awaitQuorum(): void {
     const { role, configuration, commit } = this.#core;
-    // This is the quorum of one set of voters. A joint configuration has two sets, and needs at least as many replies.
+    // A joint configuration may need more replies than this quorum. That is harmless: the thread only wakes too early.
     this.#options.links.awaitQuorum(role === 'leader' ? commitQuorumOf(configuration.configuration) : 0, commit);
   }
 

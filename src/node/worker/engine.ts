@@ -156,7 +156,7 @@ export interface EngineLog {
   hearsLeader(): boolean;
   /**
    * Appends an entry immediately, in `term`. Returns false, and appends nothing, if this worker does not lead in that
-   * term or cannot take the entry now. Inside a call of `apply`, the worker may be able to take only one entry.
+   * term or cannot take the entry now. If you append several entries inside `apply`, all but the first may be refused.
    *
    * Entries of one term are committed in order and without a gap, and then reach `apply`. Throws BAD_OPTION for an
    * invalid argument, and TOO_LARGE for an entry of more than 1 MiB.

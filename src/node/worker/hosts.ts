@@ -221,8 +221,8 @@ class EngineHost implements StateHost {
     try {
       await this.#applyInOrder(batches, given);
     } catch (error) {
-      // It is unknown which batch killed the server, so blame the last one. The restarted worker applies only the
-      // earlier batches. If the server dies again, the blame moves further back, until the faulty batch is found.
+      // Blame the last batch, as a guess. After repeated crashes, the worker stops before the blamed batch. So if an
+      // earlier batch is the real cause, the server dies again, and the blame moves back.
       if (!this.#crash.aborted && this.#driver?.isStopped !== true)
         this.#blame(batches.findLast(({ section }) => section !== null)?.firstIndex ?? null);
       throw error;

@@ -62,8 +62,8 @@ export interface BareWorkerOptions extends ServerOptions, BatchLimits {
    * for never. It takes a snapshot earlier if disk space runs low. The state machine must have `snapshot` and
    * `restore`.
    *
-   * An out-of-line value counts towards this growth with at most 64 KiB for each MiB or part of a MiB. It counts for
-   * less because a snapshot cannot free its space while it is still in use.
+   * A large out-of-line value that is still in use counts only in part, because a snapshot would not free the value's
+   * space. At most 64 KiB are counted per MiB of the value, with the value's size rounded up to whole MiB.
    * @defaultValue 256 MiB
    */
   readonly snapshotLogBytes?: number | undefined;

@@ -43,8 +43,8 @@ export function decideRestart(
  */
 const LOOP_MILLIS = 10 * 60_000;
 /**
- * A crash is quick if it comes within QUICK_MILLIS of the restart. After this many quick crashes in a row, the worker
- * waits for BACKOFF_MILLIS. The number is high enough that a poison entry is identified before any wait.
+ * An engine's worker waits for BACKOFF_MILLIS after this many quick crashes in a row. A crash is quick if it comes
+ * within QUICK_MILLIS of the restart. Detecting a poison entry takes fewer crashes, so the wait does not delay that.
  */
 const MAX_QUICK_CRASHES = 8;
 const QUICK_MILLIS = 2000;

@@ -35,7 +35,7 @@ export interface RunningWorker {
   transferLeadership(to: Incarnation): Promise<boolean>;
   /** Changes the cluster's configuration, with the same checks as for a client's request. */
   changeMembers(change: MembershipChange): Promise<void>;
-  /** Ends the incarnation. The next incarnation starts from a snapshot that covers the log index `needs`. */
+  /** Ends the incarnation. `needs` is a log index: the next incarnation starts from a snapshot that covers it. */
   restart(cause: unknown, needs: Index): void;
 }
 
@@ -83,7 +83,7 @@ export interface StateHost
   /**
    * Called once, before the first batch.
    * @param start - The snapshot from which the state was restored, if any.
-   * @param services - Callbacks for the worker's services, called after a state machine's report or a change of code.
+   * @param services - Callbacks that pass on each result of `StateMachine.report`, and announce each change of code.
    */
   begin(worker: RunningWorker, start: SnapshotBase | null, services: MachineHost['observer'], guard: EngineGuard): void;
   /** Called when the role or the leader may have changed. */

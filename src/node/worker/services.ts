@@ -116,8 +116,8 @@ export class Services {
   }
 
   /**
-   * Gives each service its part of the state machine's report. If the state machine has failed to report, `reports` is
-   * a string with the reason.
+   * Passes the result of `StateMachine.report` to the services. `reports` holds one value per service name. If the
+   * state machine has failed to report, `reports` is the error message instead.
    */
   applied(reports: Reports): void {
     for (const service of this.#running)
@@ -171,9 +171,9 @@ export class Services {
   }
 
   /**
-   * The services that new code must keep in the state machine's `requiredServices`. These are the built-in services
-   * that store data blobs. Only such a service can say which data blobs an entry needs. If a code upgrade stopped the
-   * service, an archive that is still catching up would copy the older entries without their data blobs.
+   * The services that a code upgrade must not remove from `requiredServices`: the built-in services that store data
+   * blobs. The archive asks these services which data blobs to copy, and would otherwise copy older entries without
+   * their data blobs.
    */
   get indispensable(): readonly string[] {
     const { serviceTable } = this.#worker.options;
@@ -235,8 +235,7 @@ export class Services {
     const { driver, host } = this.#worker;
     const { memory } = host;
     const refusal = isFull(memory) ? memoryFull(memory) : isSynthetic ? syntheticRefusal(this.#snapshots.status) : null;
-    // Only the leader returns the refusal; any other worker answers "not leader". A worker normally queues commands
-    // during an election. It does not queue this command, because it would refuse the command anyway if it won.
+    // Only the leader returns the refusal. Any other worker answers "not leader" at once, even during an election.
     return refusal === null || driver.core.role === 'leader' ? refusal : driver.notLeader();
   }
 

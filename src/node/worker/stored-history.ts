@@ -167,8 +167,9 @@ export class HistoryOnScribes implements StoredHistory {
    * Lists the data blobs on at least `enough` voters. `enough` is the smallest number of voters that overlaps with
    * every quorum, for example 2 of 3 if the quorum is 2.
    *
-   * If the log has out-of-line values, this first has a quorum confirm that it keeps all the committed ones. One of the
-   * voters that answer belongs to that quorum, so the listing shows each data blob at its full size.
+   * The listing must include every committed out-of-line value. These steps ensure that:
+   * 1. A quorum of voters confirms that it keeps those values.
+   * 2. Then `enough` voters list their data blobs. At least one of these voters belongs to the quorum of step 1.
    */
   async #listDataBlobs(): Promise<{ readonly answers: readonly DataBlobList[]; readonly enough: number }> {
     const holders = this.#voters;

@@ -262,8 +262,8 @@ export class Archive {
   }
 
   /**
-   * Writes a worker's "mark", an empty object that is named after the worker's incarnation. If the leader finds the
-   * mark, it knows that both use the same store. This mark is unrelated to the mark of a state hash.
+   * Writes an empty object that is named after a worker's incarnation. The leader looks for this object, to check that
+   * the worker uses the same archive store as the leader.
    */
   async putMark(incarnation: string, signal?: AbortSignal): Promise<void> {
     await this.#guard?.();

@@ -33,8 +33,8 @@ const MAX_SEGMENTS = 10_000_000;
  * the new leader can overlap, and segments sort by their last index. For example, a generation that ends at entry 100
  * may need the segment 90-150, which is listed after the segments 110-119 and 120-129.
  *
- * `generations()` first lists `usually` names beyond the end. It goes on to `atHole` names only if entries of the
- * generation are still missing.
+ * The limit is normally `NAMES_AHEAD.usually`. If the generation still lacks entries, the limit rises to
+ * `NAMES_AHEAD.atHole`.
  */
 const NAMES_AHEAD = { usually: 16, atHole: 100_000 };
 
@@ -183,8 +183,7 @@ export class Lister {
    * A segment or snapshot that belongs to two generations is represented by the same JavaScript object in both.
    *
    * @param first Must have all its parts. If null, the first generation starts at the beginning of the archive.
-   * @param until Snapshots at or before this moment do not end a generation. The first generation therefore extends to
-   *   `until`, even if such a snapshot is added during the listing.
+   * @param until Makes the first generation reach at least this moment. Only a later snapshot can end that generation.
    */
   async *generations(first: SnapshotName | null, until: Until = { index: 0 }): AsyncGenerator<Generation, void> {
     const snapshotCursor = new Cursor(this.objects, FOLDERS.snapshots, first?.index ?? 0, parseSnapshotKey);

@@ -47,10 +47,10 @@ async function pruneBefore(archive: Archive, name: SnapshotName, nowMillis: numb
   const check = async (): Promise<void> => {
     for await (const _ of blocks());
     const listed = await lister.dataBlobsAmong(dataBlobs.live);
-    // Read a needed data blob in two cases. A failed read throws an error that names the data blob.
-    // - The entries that filled it are still in the archive. Once they are deleted, the data blob may be the only copy
-    //   of its bytes. Its id is the index of the entry that opened it, so these are the ids from `logStart` on.
-    // - The archive's listing lacks it.
+    // Check a needed data blob by reading it, in two cases:
+    // - The data blob's id is at least `logStart`. The archive then still has the entries that filled the data blob.
+    //   After pruning, the data blob may be the only copy of those bytes.
+    // - The data blob is missing from the archive's listing.
     const logStart = (await firstOf(lister.segments()))?.firstIndex ?? 0;
     for (const id of dataBlobs.live) if (id >= logStart || !listed.has(id)) await archive.getDataBlob(id, signal);
   };

@@ -7,10 +7,11 @@
  * 1. When all peers report that they are blank, the scribe promises to join the cluster of exactly these uuids.
  * 2. When all peers report that same promise, the scribe formats its directory as a first member of that cluster.
  *
- * Step 1 alone would not be enough: the peers answer at different times, so they need not have been blank together.
- * Step 2 shows that they were. Each peer was blank from when it picked its uuid until it made its promise. A promise
- * names all the uuids, so every peer had picked its uuid before any peer promised. Just before the first promise, all
- * peers were therefore blank.
+ * Step 1 alone is not enough, because the peers answer at different times. Step 2 proves that all peers were blank at
+ * the same time:
+ * a. A promise names all uuids. So every peer picked its uuid before the first promise was made.
+ * b. Every peer stayed blank from picking its uuid until making its own promise.
+ * c. So all peers were blank just before the first promise.
  *
  * If some peer is already formatted, no new cluster is formed, and the scribe joins that peer's cluster.
  * See docs/decisions/0068-forming-by-peers-and-a-secret.md.

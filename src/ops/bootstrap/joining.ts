@@ -24,11 +24,9 @@ const DEADLINE_MILLIS = 3000;
  */
 export function changeFor(own: ScribeMember, isEmpty: boolean, configuration: Configuration): MembershipChange | null {
   if (isMember(configuration, own.storageUuid)) return null;
-  // Look for a member that is an earlier disk of this scribe: `former` among the current voters, and `joining` among
-  // the future voters of a running membership change.
-  //
-  // The earlier disk normally has this scribe's id, because an id is derived from the first address that a scribe had.
-  // But a disk that was first used at another address has another id. So if no id matches, search by address.
+  // Find the member that this scribe should replace. `former` is the match among the current voters, and `joining` is
+  // the match among the future voters. Search by address too, because a member that has moved to this address still has
+  // the `scribeId` of its first address.
   const [former, joining] = [configuration, configuration.target].map(
     (set) =>
       set?.scribes.find(({ scribeId }) => scribeId === own.scribeId) ??

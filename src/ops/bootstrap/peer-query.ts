@@ -48,8 +48,9 @@ export const answerPeers = (
 
 /**
  * Queries one peer. It never rejects: a peer that fails to answer or to authenticate itself is reported as `silent`.
- * If the peer is a formatted scribe, the answer has the scribe id from the peer's certificate. That id differs from
- * `peer.scribeId` if the scribe has moved to `peer.address` from another address.
+ *
+ * A formatted scribe may answer with an id other than `peer.scribeId`. That expected id is derived from the address,
+ * but a scribe keeps its original id when it moves to a new address.
  */
 export function ask(peer: Peer, { credentials }: Security, signal?: AbortSignal): Promise<ReceivedAnswer> {
   if (credentials === null || signal?.aborted)

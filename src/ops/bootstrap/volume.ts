@@ -143,9 +143,9 @@ export async function form(
 /**
  * Returns the bootstrap state that an earlier start has stored, or a new state with a new uuid.
  *
- * A state that was stored for another address is never used, because a different scribe wrote it. That scribe's
- * promises may list this scribe under an old uuid, which belongs to a disk that has since been lost. This scribe must
- * not format its directory with that uuid, because it has forgotten the votes on the lost disk (R26).
+ * A state that was stored for another address is never used, because that state belongs to another scribe (R26):
+ * 1. The stored promises may list our address with the uuid of a disk that we have since lost.
+ * 2. We would then format the directory with that uuid, although we have forgotten the votes on the lost disk.
  */
 async function recall(peering: Peering, localVolume: LocalVolume): Promise<Blank> {
   const path = recordIn(localVolume.directory);

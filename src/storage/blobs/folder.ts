@@ -100,9 +100,8 @@ export class BlobFolder {
   }
 
   /**
-   * Tries to resize the reserve to `bytes`. Resolves with true on success, and with false if the disk has no room.
-   * After any other error, it is unknown whether there is room, so the call repeats the previous call's result. To know
-   * for sure whether the resize has succeeded, read `reservedBytes`.
+   * Tries to resize the reserve to `bytes`, and resolves with whether the disk has room. An error other than a full
+   * disk leaves that answer as it was last time. So only `reservedBytes` shows whether the resize has succeeded.
    */
   reserve(bytes: number): Promise<boolean> {
     const resize = async (): Promise<void> => {

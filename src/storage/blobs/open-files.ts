@@ -107,7 +107,8 @@ export class OpenFiles {
       return await read(file);
     } catch (error) {
       void this.close(paths[0]);
-      // Fall back even if earlier direct reads succeeded: a device with sectors above ALIGNMENT refuses only some.
+      // Retry without direct I/O, even if direct reads have worked before. A device whose sectors are larger than
+      // ALIGNMENT accepts some direct reads and refuses others.
       if (flags === constants.O_RDONLY || !refusesDirectIo(error)) throw error;
       return await this.use(paths, read, constants.O_RDONLY);
     } finally {

@@ -59,10 +59,9 @@ export const commonAnswers = (all: readonly Contender[]): Answer[][] =>
     .filter(({ length }) => length === all.length);
 
 /**
- * Makes the regression check (`failuresOf`) more lenient for a difference that may be noise. The check requires each
- * answer to reach a share of the baseline's answer, such as 0.9. If the two confidence intervals overlap, that share is
- * multiplied by this factor: 0.9 becomes 0.45. An overlap must not excuse every difference, because a single stall can
- * make a confidence interval so wide that it overlaps any other.
+ * The leniency of the regression check for a difference that may be noise. If two confidence intervals overlap, the
+ * check multiplies its threshold by this factor. The factor is above 0 so that a large regression still fails: a single
+ * stall can make a confidence interval wide enough to overlap any other.
  */
 const EXCUSED = 0.5;
 

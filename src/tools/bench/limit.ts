@@ -61,8 +61,9 @@ const OWN_CORE = 0.75;
  */
 const CONTENDED = 0.4;
 /**
- * The share of the time for which work must be held back to count as the limit. Such delays ruin the p99. The threshold
- * applies to a leader that delays writes so that a snapshot can keep up, and to a thread that a CPU quota stops.
+ * A forced pause counts as the limit if it takes at least this share of the time. There are two kinds of forced pause:
+ * - The leader delays writes so that a snapshot can keep up.
+ * - A CPU quota stops a thread.
  */
 const HELD = 0.15;
 /**
@@ -113,8 +114,8 @@ function limitsOnWritePath(step: Measured, hardware: Hardware, examine: typeof f
 
 /**
  * Returns whether the processors of a process's host were saturated, and threads queued for them.
- * @param apart A thread whose waiting time is not counted, to find out whether the other threads queued too. This
- * parameter has no effect if only one process was observed on the host.
+ * @param apart A thread to leave out, so that the result shows whether other threads queued too. The thread is still
+ * counted if its process is the only one observed on the host, because no other process can then show contention.
  */
 function isContended({ utilization }: Measured, { host, processors }: Utilization, apart?: ThreadUse): boolean {
   const there = utilization.filter((it) => it.host === host);
@@ -278,8 +279,8 @@ export function limitOf(step: Measured, hardware: Hardware): Limit {
  *
  * The general analysis in `step.limit` can mislead here, for two reasons:
  * - It describes the median call, and so explains nothing if only the slowest calls missed the goal.
- * - It may blame a busy thread even far below the peak throughput. But a thread with spare time just processes more
- *   and smaller batches, so it looks busy at any rate of calls.
+ * - It may blame a thread that only looks busy. At a low rate of calls, a thread handles more and smaller batches, and
+ *   so stays busy although it could handle more calls.
  * @param step The load that missed the goal.
  * @param closed A closed-loop load of the same calls, which shows the peak throughput.
  * @param p99Micros The goal for the p99 latency.

@@ -8,7 +8,7 @@ import type { BenchRun } from './run.ts';
 export interface CurvePoint {
   /** The name of the line that this point belongs to. */
   readonly line: string;
-  /** The number of calls in flight, or the rate of a fixed-rate load. A line joins its points in this order. */
+  /** The number of calls in flight, or the rate of a fixed-rate load. A line's points are sorted by this value. */
   readonly outstanding: number;
   readonly throughput: number;
   /** The latency in microseconds. */

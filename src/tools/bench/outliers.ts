@@ -26,7 +26,7 @@ export interface Outlier {
 const SLOWER = 4;
 /** Other programs are mentioned if their share of the processors exceeds their typical share by this much. */
 const MORE_SHARE = 0.15;
-/** Events count for an outlier up to this many seconds after it, because a snapshot is reported only at its end. */
+/** A snapshot is reported only when it ends. So an outlier also lists events from up to this many seconds later. */
 const EVENT_SECONDS = 2;
 
 const typical = <T>(all: readonly T[], metric: (item: T) => number): number => median(all.map(metric)) ?? 0;

@@ -82,7 +82,7 @@ export interface Bench extends Pick<RunOptions, 'workload' | 'note' | 'signal'> 
   readonly system: MeasuredSystem;
   /**
    * Measures one load and adds it to the run. Rejects with ABORTED if the run has been aborted.
-   * @param reads To measure reads, the target that makes the read calls. Without it, the load writes to the subject.
+   * @param reads If given, the load makes these read calls. By default, the load writes to the subject.
    */
   measure(step: Step, reads?: Target<unknown>): Promise<BenchReport>;
 }

@@ -36,8 +36,8 @@ const AS_FAST = 0.95;
 /** The report warns of noise if the upper end of an answer's confidence interval is this many times the lower end. */
 const AGREEING = 1.2;
 /**
- * The report warns of a disk that is this many times slower than the disk for which commits wait. With a commit quorum
- * of two, commits wait for the second fastest disk.
+ * The report warns if a disk is this many times slower than the slowest disk that a commit needs. With a commit quorum
+ * of two, a commit needs only the two fastest disks.
  */
 const SLOWER = 4;
 

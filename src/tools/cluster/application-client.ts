@@ -17,7 +17,7 @@ export type Method = 'propose' | 'proposeBatch' | 'proposeEncoded' | 'read' | 'r
 /** An application's answer to one call: the return value or the error. */
 export interface Outcome {
   readonly value?: object;
-  /** The results of a batch. They are sent apart from `value`, because errors among them would lose their codes. */
+  /** The results of a batch. Errors are encoded, because V8's `serialize` drops the `code` of an `Error`. */
   readonly results?: readonly (Uint8Array | EncodedError)[];
   readonly error?: EncodedError;
 }

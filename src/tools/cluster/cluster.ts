@@ -295,8 +295,8 @@ export class Cluster extends LocalCluster {
   }
 
   /**
-   * Starts all servers, and waits until all workers follow the same leader. The first leader alone proves too little:
-   * two workers that start together may both become candidates, and the first to win then leads only for a moment.
+   * Starts all servers, and waits until all workers follow the same leader. It is not enough to wait until some worker
+   * leads: if two workers become candidates together, the first winner may lead only for a moment.
    */
   protected async form(): Promise<void> {
     await this.startAll();

@@ -208,8 +208,8 @@ const DEFAULT_BASE_PORT = 7100;
 const DEFAULT_SCRIBES = 3;
 const FIRST_WORKER_PORT = 20;
 /**
- * Like FIRST_WORKER_PORT, this is an offset from the base port. Each worker has PORT_STEP offsets (20 to 29, 30 to
- * 39 …), and uses at most the first five. The scribes' admin ports are in the gaps: at 25, 35, and so on.
+ * The admin port of the first scribe, as an offset from the base port. The scribes' admin ports (25, 35, …) lie in the
+ * gaps between the workers' ports (20 to 24, 30 to 34, …).
  */
 const FIRST_SCRIBE_ADMIN_PORT = 25;
 const PORT_STEP = 10;

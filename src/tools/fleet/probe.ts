@@ -47,7 +47,7 @@ export interface HostFacts {
   readonly hasJournal: boolean;
   /** Whether this fleet's scribe has ever been started on the host. */
   readonly hasRun: boolean;
-  /** The name of the release that commands on the host currently run from. Null if none has been installed yet. */
+  /** The name of the host's current release. Null if no release has been installed yet. */
   readonly release: string | null;
   /** The host's IP addresses. The first is the address at which `ssh` reached it. */
   readonly addresses: readonly string[];

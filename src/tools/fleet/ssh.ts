@@ -49,9 +49,8 @@ export interface SessionOptions {
 
 const sockets: string[] = [];
 /**
- * The port forwardings to cancel when this process exits, by the control socket of their ssh connection. If the user's
- * ssh configuration shares connections (`ControlPath`), a connection outlives this process, and so would its
- * forwardings. Only the latest forwardings of each connection are listed.
+ * Maps the control socket of an ssh connection to its latest port forwardings. This process cancels those forwardings
+ * when it exits, because a connection that the user has configured as shared (`ControlPath`) stays open.
  */
 const sharedForwards = new Map<string, string[]>();
 const control = (socket: string, ...command: string[]) =>

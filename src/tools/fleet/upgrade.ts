@@ -108,17 +108,18 @@ export async function fleetUpgrade(fleet: Fleet, progress: Progress): Promise<nu
   if (ended.length > 0) await revive(fleet, ended, wanted, progress);
   for (const state of outdated)
     if (state.pid !== null) await upgradeOne(fleet, state, wanted.get(state.server.host)!, progress);
-  // Delete old releases only if this upgrade has restarted every server. A server was skipped if its symlink already
-  // named the new release. But after `upgradeWithoutRestart`, such a server may still load code from an old release.
+  // Delete old releases only if this upgrade has restarted every server. A server that was not restarted may still load
+  // code from an old release, even if the server's symlink names the new release.
   const finish = outdated.length === fleet.servers.length ? keepOnly : useRelease.bind(null, fleet);
   await onEach(fleet.hosts, (host) => host.must('finish the upgrade', finish(host, wanted.get(host)!)));
   return outdated.length;
 }
 
 /**
- * Rejects with CHANGE_REFUSED unless all servers already use the package and settings of this machine. Call it before
- * you change a setting. The change reaches the hosts as a whole new release, which would also carry any other local
- * changes.
+ * Rejects with CHANGE_REFUSED unless all servers already use the package and settings of this machine.
+ *
+ * Call this function before you change a setting. Otherwise, uploading the setting could also deploy unrelated local
+ * changes, because a release contains the whole package and all settings.
  */
 export async function assertUpgraded(fleet: Fleet): Promise<void> {
   const releaseFor = releasesFor(fleet.home);

@@ -69,8 +69,8 @@ function apply(entry: Pick<Entry, 'index' | 'term' | 'timestampMillis'> & { comm
     if (result === undefined) return;
     if (!isResult(result)) throw new Error(`the state machine returned ${describeWrong(result)}`);
     seen.isOverloaded = isTyped && result[0] === OUTCOME.overloaded;
-    // `isWorded` means that the result quotes a built-in error message, which versions of Node.js may word differently.
-    // To detect that, use `comparable`, which returns every other result unchanged.
+    // Detect whether the result quotes an error message, whose wording may differ between versions of Node.js.
+    // `comparable` removes such messages, so a result that it changes must contain one.
     seen.isWorded = Buffer.compare(machine.comparable?.(result, command) ?? result, result) !== 0;
     return result;
   });

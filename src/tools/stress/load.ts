@@ -7,7 +7,7 @@
  * Some writes go to a key outside the set (`kept:…`) that is written only once. If such a write is lost, no later write
  * can hide the loss.
  *
- * A long run is divided into phases. `closePhase` returns the history so far, and starts a new history.
+ * To check a long run in parts, call `closePhase` after each fault. It returns the history so far and starts a new one.
  */
 
 import { until } from '../cluster/until.ts';

@@ -1,9 +1,8 @@
 /**
  * Builds the table of `scriptorium tune` that compares each server setting with the defaults.
  *
- * The table shows relative changes, not absolute values. `tune` reports the highest throughput that it has found, and
- * measures the settings only later. Throughput drifts over time, so absolute values in the table could seem to
- * contradict that report.
+ * The table shows relative changes, because throughput drifts over time. The settings are measured later than the
+ * highest throughput, so their absolute values could seem to contradict the highest throughput that `tune` reports.
  */
 import type { Table } from '../../ops/web/report-page.ts';
 import { settingInWords } from './describe.ts';

@@ -83,10 +83,11 @@ interface SettingResult {
 
 interface Verdict {
   /**
-   * How the defaults compare with the setting:
-   * - `behind`: the defaults are clearly worse. The setting raises the throughput by more than 5 %.
-   * - `level`: the setting's median gain is at most 5 %, and with 95 % confidence its true gain is at most 10 %. A
-   *   report also says `level` if the setting is clearly faster, but misses a latency goal that the defaults meet.
+   * The result for the defaults:
+   * - `behind`: the defaults are clearly slower. The setting gains more than 5 % in throughput.
+   * - `level`: the defaults are good enough, for one of two reasons:
+   *   1. The setting gains little: at most 5 % in the median, and at most 10 % with 95 % confidence.
+   *   2. The setting is clearly faster, but misses a latency goal that the defaults meet.
    * - `unsure`: the measurements vary too much to decide.
    */
   readonly kind: 'behind' | 'level' | 'unsure';
@@ -345,8 +346,8 @@ export class Tuning {
    * Measures a setting against the defaults once more, and applies it unless it is worse. Returns null if the option
    * `keep` is absent.
    *
-   * Only `keep` makes the setting last. Until then, the servers revert it LEASE_MILLIS after it was last sent, so
-   * nothing stays changed if this process dies.
+   * A crash during the measurement leaves the servers unchanged, because a setting under test expires after
+   * LEASE_MILLIS. Only a call of `keep` applies the setting without an expiry.
    */
   async apply(load: Load, setting: Setting): Promise<Applied | null> {
     const { keep, onProgress } = this.#options;

@@ -387,8 +387,8 @@ export class BatchCursor {
   readonly #bytes: Uint8Array;
   #offset = 0;
   /**
-   * The offset at which the current batch ends. If the log was truncated in the middle of the batch, the header counts
-   * fewer entries than the batch holds, so this offset lies beyond the last entry that `next` returns.
+   * The offset at which the current batch ends. Truncated entries may remain before this offset: if a log was truncated
+   * inside a batch, the journal returns the whole batch and only lowers the count in the header.
    */
   #end = 0;
   /** Number of entries in the current batch that have not been returned yet. */

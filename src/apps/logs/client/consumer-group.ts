@@ -57,9 +57,9 @@ export interface GroupOptions {
   /**
    * After this many deliveries without an acknowledgement, a record moves to `deadLetter`, which must be given too.
    *
-   * Even with a limit of 1, a record is delivered twice if its first consumer stops responding while it may be handling
-   * several records (in `work`, or in a batch from `receive`). Another record may have crashed that consumer before the
-   * handler for this record began, so this record gets a second chance.
+   * With a limit of 1, a record can still be delivered twice. This happens if a consumer stops responding during
+   * `work`, or after `receive` has returned several records. The consumer may have crashed on another record, without
+   * ever trying this one.
    * @defaultValue no bound
    */
   readonly maxDeliveries?: number;

@@ -32,8 +32,7 @@ export async function readLocated(
   const inLetters = wanted.map(({ letter }) => letter).filter((letter) => letter !== 0);
   const records = await readIndexes(ask, log, logId, inLog);
   if (inLetters.length === 0) return records;
-  // A record's `logId` is the id of the epoch of `log` in which the record was appended (format/epochs.ts). A dead
-  // letter does not store that id, so look it up in the list of epochs that comes with every page of `log`.
+  // Dead letters do not store the epoch of their original record. Read one page of `log` to get the log's epochs.
   const lineage = await pageAt(ask, log, 0, 1);
   for (const record of await readIndexes(ask, letters.log, letters.logId, inLetters)) {
     const { index, bytes } = parseDeadLetter(record.bytes);

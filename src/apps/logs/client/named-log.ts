@@ -44,9 +44,9 @@ export interface FenceOptions {
    */
   readonly fence?: number;
   /**
-   * The last record that the caller has seen. The change is rejected with LOG_DELETED if a restore has lost that
-   * record or its log was deleted, because the indexes that the caller knows may then belong to other records. A record
-   * that was merely trimmed is accepted. For a record of another log, name that log in the field `log`.
+   * The last record that the caller has seen, in this log or in another. To name another log, pass
+   * `{ log, logId, index }`. The change is rejected with LOG_DELETED if a restore has lost the record or the record's
+   * log was deleted, because indexes can then be reused. A record that was merely trimmed is accepted.
    */
   readonly basedOn?: RecordPlace | RecordId;
 }
@@ -211,8 +211,9 @@ export class NamedLog<Value = Uint8Array> {
   /**
    * Stores a reader's position under a name. `status` returns all cursors. Position 0 removes the cursor.
    * @example await orders.setCursor('mailer', 3);
-   * @throws FENCED, LOG_DELETED; FULL, also if the log would have more than 1,000 cursors; BAD_OPTION, NO_QUORUM,
-   * HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
+   * @throws FULL if there would be too many logs, or more than 1,000 cursors in this log; FENCED, LOG_DELETED,
+   * BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED,
+   * CLOSED.
    */
   async setCursor(name: string, position: number, options: FenceOptions = {}): Promise<void> {
     const cursor = { name, position };

@@ -8,9 +8,8 @@
  * The choice depends on the size of the append:
  * - Small (under 2 KiB): always inside the command.
  * - Large (16 KiB or more): always out of line.
- * - Medium: out of line only if the client is busy and scatters its medium appends over many logs. A flush would then
- *   find only one append in each tail, and so would make one extent per append anyway. Even then, only a log's first
- *   medium append in each window (see WINDOW_BYTES) goes out of line.
+ * - Medium: normally inside the command. But a busy client may scatter its appends over so many logs that a flush has
+ *   nothing to merge. Such a client periodically sends one medium append per log out of line (see WINDOW_BYTES).
  */
 import { MIN_OUT_OF_LINE_BYTES } from '../format/out-of-line.ts';
 

@@ -35,10 +35,9 @@ export class Position {
   /** Index of the next record to read. 0 means the oldest record that the log has. */
   from: number;
   /**
-   * The `logId` of the last record read, the one before `from`. It is 0 until a page has shown that the log exists.
+   * The epoch id of the last record read (../format/epochs.ts). It is 0 until a page has shown that the log exists.
    *
-   * A `logId` tells apart records that have had the same index (../format/epochs.ts). If the log is deleted, or a
-   * restore loses the last record read, later pages give a different `logId` for that record's index.
+   * Every page lists the log's epochs. If a page puts index `from - 1` in another epoch, the last record read is lost.
    */
   id: number;
   /** Records older than this time are skipped. 0 turns this filter off. */

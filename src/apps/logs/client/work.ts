@@ -113,9 +113,8 @@ export class WorkLoop<Value> {
 
   /** Handles a suspect, after all running handlers of this loop have finished. */
   async #runAlone(taken: Taken<Value>): Promise<void> {
-    // Keep the reservation alive while waiting, and stop waiting if it is lost. It can be lost after an outage, when
-    // the record's previous consumer is often still alive and takes the record back by renewing the deadline. That
-    // consumer may even be one of the handlers that this method waits for.
+    // Keep the reservation alive while waiting, and stop waiting if the reservation is lost. After an outage, the
+    // record's previous consumer may still be running, and may take the record back.
     let isLost = false;
     const endKeepAlive = taken.reservation.keepAlive(() => {
       isLost = true;

@@ -23,8 +23,8 @@ import { EXTENTS, type Extent } from './tiers.ts';
  */
 export const PAGE_BYTES = 1024 * 1024;
 /**
- * Upper limit for `readTokenBytes`, the bytes of records for which one read asks for read tokens. A client starts at
- * PAGE_BYTES, and doubles the amount while its reads follow each other quickly.
+ * The largest page size that a client requests when it reads with read tokens. A client first requests PAGE_BYTES, and
+ * doubles the size while its reads follow each other quickly.
  */
 export const MAX_READ_TOKEN_PAGE_BYTES = 4 * PAGE_BYTES;
 /** A record above this size is "long". It is never put into a page, but fetched in parts of this size. */

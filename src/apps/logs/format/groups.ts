@@ -42,9 +42,9 @@ export const GROUP_OPERATION = {
 export const GROUP_QUERY = { offer: 32, reserved: 33, status: 34, lagging: 35, letters: 36, names: 47 } as const;
 export const GROUP_STATUS = { gone: 32, tooManyInLog: 33, tooManyPending: 34 } as const;
 /**
- * The answers to `sendBack`, which returns a dead letter's record to its group for another delivery.
+ * The answers to `sendBack`, the operation that makes a group deliver a dead letter's record again.
  * - `needless`: there is nothing to send back.
- * - `later`: an older dead letter must be sent back first, or too many records that were sent back are unfinished.
+ * - `later`: an older dead letter must go first, or the group is already retrying MAX_PENDING dead letters.
  */
 export const SEND_BACK = { needless: 0, done: 1, later: 2 } as const;
 
@@ -111,11 +111,13 @@ const OPERATIONS = {
   /** Skips records that were trimmed before the group handled them. Answers with their number. */
   [GROUP_OPERATION.skipTrimmed]: struct(BY_ID),
   /**
-   * Returns the record `index` to the group for another delivery. The record's dead letter is at the index `letter` of
-   * the dead-letter log `logId`.
+   * Makes the group deliver a dead letter's record again.
+   * - `logId` is the id of the dead-letter log.
+   * - `after` is the index of the group's previous letter, or 0 if there is none.
+   * - `letter` is the index of this letter.
+   * - `index` is the index of the original record in the group's log.
    *
-   * A group's letters must be sent back in order. `after` is the index of the group's previous letter, or 0 if there is
-   * none. Until that previous letter has been sent back, the answer is `later`.
+   * Letters must be sent back in order. Until the previous letter has been sent back, the answer is `later`.
    */
   [GROUP_OPERATION.sendBack]: struct({ ...BY_ID, logId: u64, after: u64, letter: u64, index: u64 }),
 };

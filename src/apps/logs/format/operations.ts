@@ -131,8 +131,8 @@ export interface Answer {
    */
   readonly value: number;
   /**
-   * Up to 255 further numbers, whose meaning depends on the operation. For example, an append may answer `[1]` to tell
-   * the client that records for this log need not be validated as JSON.
+   * Up to 255 further numbers, whose meaning depends on the operation. For example, an append may answer `[1]`, which
+   * means "this log is not a JSON stream".
    *
    * All answers of one command together must fit in MAX_KEPT_ANSWER_BYTES, or the client's session cannot store them
    * for a retry.

@@ -21,8 +21,8 @@ import { joined, RECORD_HEADER_BYTES } from './records.ts';
 const { flag, list, struct, u8, u32 } = codec;
 
 /**
- * An append of at least this many bytes always goes out of line. This is also the size from which compaction normally
- * stops merging extents of out-of-line records.
+ * An append of at least this many bytes always goes out of line. Compaction also uses this threshold, to decide which
+ * extents are small enough to merge (state/tiers/planner.ts).
  */
 export const MIN_OUT_OF_LINE_BYTES = 16 * 1024;
 export const MAX_RECORD_BYTES = 16 * 1024 * 1024;

@@ -228,7 +228,7 @@ export function decodeCatalog(answer: Uint8Array): Catalog & DataBlobCatalog {
 /**
  * What the state machine reports to the worker's `LogServer` after each batch of entries. Normally this is the names of
  * the changed logs, separated by spaces, or null if no command was applied. While the cluster is on hold after a
- * restore, that value is wrapped in an object. The object is not always used, because a string is cheaper to send.
+ * restore, that value is wrapped in an object. The normal case has no wrapper, because a string is cheaper to send.
  */
 export type LogsReport = string | null | { readonly isHeld: true; readonly changed: string | null };
 

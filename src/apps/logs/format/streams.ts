@@ -166,7 +166,7 @@ export type CreateStream = Extract<StreamOperation, { kind: typeof STREAM_OPERAT
 const ANCESTOR = struct({ id: u64, epochs: EPOCHS, endIndex: u64 });
 export type Ancestor = codec.ValueOf<typeof ANCESTOR>;
 
-/** The most ancestors whose offsets a fork accepts: its source, the source of that source, and so on. */
+/** A fork accepts offsets from at most this many ancestors: its source, the source of that source, and so on. */
 export const MAX_ANCESTORS = 64;
 
 /**

@@ -27,10 +27,7 @@ import type { Ask, LogHost } from './host.ts';
 import type { LogStats, LogsStatus } from './status.ts';
 
 const REFRESH_MILLIS = 1000;
-/**
- * Each call of `LogSummary.applied` brings one list with the names of changed logs. The sample holds at most this many
- * of these lists.
- */
+/** Limits the size of the sample. Each item of the sample lists the names of logs that changed together. */
 const MAX_SAMPLES = 32;
 
 /** Fetches further fields of the summary, such as those of consumer groups. It is called at each refresh. */

@@ -64,8 +64,8 @@ interface Pending {
   isRefused: boolean;
   isSuspect: boolean;
   /**
-   * True if the record gets another delivery even after it has reached `maxDeliveries`. A record is excused if its
-   * latest delivery may not have reached the handler: it was cancelled, or was a first `deliverShared` (see `settle`).
+   * True if the record gets one more delivery, even at `maxDeliveries`. The record is excused because its latest
+   * delivery may not have reached the handler (see `settle`).
    */
   isExcused: boolean;
 }
@@ -219,9 +219,9 @@ export class Group {
    * Moves a record to the dead-letter log by calling `append`, if the record is exhausted and due. Returns whether the
    * record moved. If `append` returns false, the record stays pending, and is due again after `ackMillis`.
    *
-   * A record that is too long for a command is moved with two calls of this method:
-   * 1. `append` returns false. The consumer only learns what it needs to build the letter.
-   * 2. `append` stores the letter that the consumer has built.
+   * If a record is too long for a command, the consumer must encode the letter itself. The move then takes two calls:
+   * 1. `append` reports the number of deliveries to the consumer. It stores nothing, and so returns false.
+   * 2. `append` stores the letter that the consumer has encoded.
    * @param isSecondStep True for the second call, which need not wait until the record is due again.
    */
   moveDeadLetter(
@@ -277,9 +277,9 @@ export class Group {
     const exhausted: Located[] = [];
     let ready = 0;
     let dueMillis = 0;
-    // The worker wakes only as many consumers as it needs for `ready` records. But one call of `reserve` stops at a
-    // suspect: it takes the records before the suspect, or else the suspect alone. So `limit` caps `ready` at that
-    // number. Without the cap, the worker would expect one consumer to take the later records too, and wake no other.
+    // `limit` keeps the offer from promising more records than one call of `reserve` can take. `reserve` takes either
+    // the records before a suspect, or the suspect alone. If the offer promised more, the worker would wait for the
+    // same consumer to take the rest.
     let limit = Number.POSITIVE_INFINITY;
     for (const [index, record] of this.#pending) {
       if (record.dueMillis > nowMillis) dueMillis = Math.min(dueMillis || record.dueMillis, record.dueMillis);

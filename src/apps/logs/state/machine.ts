@@ -170,8 +170,8 @@ function pageOf(records: Records, head: Uint8Array, from: number, limit: number)
   const extents: Extent[] = [];
   let position = records.positionOf(from);
   let bytes = 0;
-  // An extent that is not in a data blob yet (see IN_MEMORY) contains its records, and so adds them to the answer. The
-  // list therefore also ends when such records reach PAGE_BYTES.
+  // Counts the bytes of records that the answer itself must carry. Most extents only point into a data blob, but some
+  // still hold their records in memory (see IN_MEMORY in ../format/tiers.ts).
   let bytesInMemory = 0;
   // List at least two extents. For a read of the records since a given time, `from` is only a lower bound (see
   // `indexSince`). All records of the first extent may be too old, so that extent alone could give an empty page.

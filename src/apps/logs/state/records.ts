@@ -1,8 +1,10 @@
 /**
- * The records of one named log, as the state machine holds them. The newest records are in memory, in the tail. Older
- * ones are described by a list of extents. An extent is a run of records in one data blob. An "in-memory extent" is the
- * exception: it holds its records itself until they are flushed. One `Ledger`, shared by all logs, counts the bytes in
- * memory and in data blobs.
+ * The records of one named log, as the state machine holds them. The log is a list of extents, followed by a tail.
+ * An extent is a run of records in one data blob. The tail holds the newest records in memory. One `Ledger`, shared by
+ * all logs, counts the bytes in memory and in data blobs.
+ *
+ * Out-of-line records are in a data blob from the start, so they are appended as extents. To keep the order, the tail
+ * is first turned into "in-memory extents", which have no data blob until they are flushed.
  *
  * The state machine cannot read a data blob, so it cannot split an extent. In two cases, an extent therefore contains
  * records that are not part of the log, until the leader rewrites the extent:
@@ -212,11 +214,12 @@ export class Records {
   }
 
   /**
-   * Whether `extent` has the same records as `held`, possibly preceded by records that were trimmed since the copy.
+   * Whether `extent` may replace `held`. Both must describe the same records, but `extent` may begin with additional
+   * records that the log has already trimmed.
    *
-   * @param extent the new copy. The caller has checked that it ends with the same record as `held`.
-   * @param held the records in their old place, which the copy is to replace.
-   * @param isSizeKnown false if `held.bytes` is too low, because it leaves out an extent that has a foreign end.
+   * @param extent the new copy of the records. The caller has checked that `extent` and `held` end at the same index.
+   * @param held the first index, size and oldest time of the old copy.
+   * @param isSizeKnown false if `held.bytes` is only a lower bound.
    */
   #covers(extent: Extent, held: Pick<Extent, 'firstIndex' | 'bytes' | 'oldestMillis'>, isSizeKnown = true): boolean {
     if (extent.firstIndex < held.firstIndex)

@@ -155,7 +155,7 @@ export class LogTable {
     return this.#names.from(name);
   }
 
-  /** Notes that out-of-line values go to `dataBlob` from now on. See `BuiltInStateMachine.packOpened`. */
+  /** Notes that `dataBlob` receives all out-of-line values from now on. The id 0 means that no data blob is open. */
   dataBlobOpened(dataBlob: number, { index }: EntryContext): void {
     if (this.ledger.openForOutOfLineValues(dataBlob, index)) this.#changed ??= new Set();
   }

@@ -39,8 +39,8 @@ const RESTORES_LIBRARY = /\$7\r\nrestore\r\n\$(?!10\r)\d+\r/iy;
  */
 const OVERLAP = 1024;
 /**
- * How often `repair` looks for a guessed change before it drops the guess. Once is not enough, because the server may
- * not have executed the client's request yet.
+ * The number of times that `repair` tries a guess before dropping the guess. One try is not enough, because the server
+ * may not have executed the client's request yet.
  */
 const TRIES = 8;
 const MAX_GUESSES = 10_000;
@@ -115,9 +115,8 @@ export class ConsumerWatch {
   /** The stream keys of the guesses in `#settled`. */
   readonly #keys = new Set<string>();
   /**
-   * The guesses of the last call of `repair`, including those that are no longer open. If a client renames or copies
-   * a stream just before `repair` runs, `see` learns of it only after the repair. `#follow` then needs these guesses,
-   * to duplicate them for the stream's new key.
+   * The guesses that the last `repair` tried, kept for `#follow`. `see` may learn of a renamed or copied stream only
+   * after `repair` has removed the stream's guesses from `#open`.
    */
   #asked: readonly Guess[] = [];
   #connections = 0;
@@ -151,10 +150,9 @@ export class ConsumerWatch {
       const text = rest + requests.toString('latin1');
       const seen = rest.length;
       rest = requests.length < OVERLAP && text.endsWith('\n') ? '' : text.slice(-OVERLAP);
-      // Limit how many words are parsed per chunk. A value may contain many fake request headers, and each of them
-      // would make the scan parse the same words again. Real requests stay below the limit:
-      // - `text.length / 4` covers the words that have arrived, because each takes more than 4 bytes.
-      // - OVERLAP covers the words that the last request still lacks, because REQUEST matches counts only up to 999.
+      // Limit the parsing work per chunk, because a value full of fake request headers would make the scan parse the
+      // same words many times. Real requests never reach the limit. Each word takes more than 4 bytes of `text`, and an
+      // unfinished last request lacks at most 999 words, which is less than OVERLAP.
       let wordsLeft = OVERLAP + text.length / 4;
       let isHidden = false;
       for (let match = REQUEST.exec(text); match !== null; match = REQUEST.exec(text)) {

@@ -8,8 +8,8 @@ import { type Effect, EffectScan, joined, keyword } from './effect-scan.ts';
 import type { Guard } from './table.ts';
 
 /**
- * A rule that returns the commands to feed in place of an effect. Several rules may apply to one effect, so `fed` is
- * the output of the previous rule. For the first rule, `fed` holds the effect itself.
+ * A rule that returns the commands to feed in place of an effect. `fed` is the list of commands to feed so far. The
+ * list starts as the effect alone, and each matching rule may replace the list.
  */
 type Rewrite = (effect: Effect, fed: readonly Buffer[]) => readonly Buffer[];
 

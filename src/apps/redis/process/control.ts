@@ -84,7 +84,7 @@ export class Control {
     const take = (reply: Reply): void => {
       if (!(reply instanceof Error)) {
         if (isLoggedIn) this.#calls.shift()?.resolve(reply);
-        // A refused login destroys the socket, but the parser may still deliver replies. None may count as a login.
+        // The login has succeeded, unless an earlier reply refused it and destroyed the socket.
         isLoggedIn = !socket.destroyed;
       } else if (isLoggedIn) this.#calls.shift()?.reject(new Refusal(reply.message));
       else socket.destroy(new Refusal(reply.message));

@@ -20,7 +20,7 @@ export const KIND = {
 
 export const isKind = (byte = 0): boolean => byte >= KIND.capabilities && byte <= KIND.oldStateHash;
 
-/** The maximum size of one entry's payload. */
+/** The room that an entry has for its payload, after the byte from KIND. */
 const HEADROOM_BYTES = MAX_ENTRY_BYTES - 1;
 
 export const capabilitiesEntry = (capabilities: string): Buffer =>

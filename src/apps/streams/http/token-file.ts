@@ -82,7 +82,7 @@ export class Tokens {
     return this.#byHash(hashOf(token));
   }
 
-  /** Returns whether an entry from an earlier version of the file is still present and unchanged. */
+  /** Returns whether `entry` is still present and unchanged. Used to find revoked tokens after the file is reloaded. */
   has(entry: TokenEntry): boolean {
     return isDeepStrictEqual(this.#byHash(Buffer.from(entry.sha256, 'hex')), entry);
   }

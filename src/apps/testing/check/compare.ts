@@ -51,7 +51,7 @@ const SUSPECTS: readonly Suspect[] = [
 interface Trace {
   /** The observation of the initial state, and then of each step. Null for a query that the instance did not get. */
   readonly seen: readonly (Observation | null)[];
-  /** The fault that ended the run, or null. Such a fault needs no comparison: for example, reading the host's clock. */
+  /** The fault that ended the run, or null. For example, the state machine made a forbidden call to the clock. */
   readonly misuse: Counterexample | null;
 }
 

@@ -13,7 +13,7 @@ export interface CallsReport {
   readonly version: number;
   /** The names of the commands, joined by spaces. */
   readonly commands: string;
-  /** `COLUMNS` numbers for each command, in the order of `commands`: its returned, refused and failed calls. */
+  /** Three counts for each command: returned, refused and failed calls. The order is that of `commands`. */
   readonly counts: number[];
 }
 

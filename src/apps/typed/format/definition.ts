@@ -246,8 +246,8 @@ export interface MachineDefinition<
   /**
    * The named logs to which commands emit events. The logs exist as soon as the code is deployed. Clients cannot append
    * to them, delete them, or become their only writer with `acquire`.
-   * @defaultValue none: commands may emit any event to any log, unchecked. A log is then protected from clients in the
-   * same way if its first record is an event of the machine.
+   * @defaultValue No logs are declared, and commands may emit any event to any log. If a log begins with an event,
+   * clients cannot append to that log or acquire it, but can delete it.
    */
   readonly events?: Events;
   /** Commands that only timers run. No client can call them. */

@@ -122,8 +122,8 @@ function callsIn(request: Uint8Array, kind: number): Call[] {
 }
 
 /**
- * Guesses inputs for queries from one call of each command. The guesses are `undefined`, the call's input, and the
- * string fields of that input. Bare numbers are not guessed, because a large one could make a query run endlessly.
+ * Guesses inputs for queries. The guesses are `undefined`, one recent input of each command, and the string fields of
+ * those inputs. Bare numbers are not guessed, because a large number could make a query run endlessly.
  */
 function guessesFrom(commands: readonly Call[]): Uint8Array[] {
   const values = [...new Map(commands.map(({ name, input }) => [name, input])).values()].flatMap((input): unknown[] => {

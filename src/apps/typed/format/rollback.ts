@@ -6,13 +6,15 @@ import { encodeValue } from '../values/index.ts';
 import { TYPED_QUERY } from './calls.ts';
 
 /**
- * What a rollback does with one call. A call is one run of a command or timer that took effect after the migration.
+ * What a rollback does with a call or with a pending timer.
+ *
+ * A call is one run of a command or timer that took effect after the migration. A call has one of three fates:
  * - `replayed`: the old code runs the call again, with the same result, events and timers.
  * - `differs`: the old code runs the call again, but the validated input, the result, the events or the timers differ.
  *   Only the changes to the state come from this second run. The first run's result, events and timers stay valid.
  * - `lost`: the old code cannot run the call, so the call's changes to the state are lost.
- * - `stranded`: applies to a timer that has not fired yet, and that the old code cannot run. The timer stays, and fails
- *   when it is due.
+ *
+ * A pending timer is `stranded` if the old code cannot run it. The timer stays, and fails when it is due.
  */
 export type RollbackFate = 'replayed' | 'differs' | 'lost' | 'stranded';
 

@@ -21,9 +21,9 @@ const FLUSH_LAGS = 'records of named logs wait to be packed; slow down and retry
 
 const MAX_OUTCOME_BYTES = 1024 * 1024;
 /**
- * Once the outcomes of an entry exceed this size, its remaining calls are deferred: they do not run, and the client
- * sends them again. An entry's whole result must fit into `MAX_RESULT_BYTES` (4 MiB). The remaining 1.5 MiB are for one
- * more outcome of the largest size, all error messages, and the `DEFERRED` outcomes.
+ * Keeps an entry's result within `MAX_RESULT_BYTES` (4 MiB). Once the outcomes exceed 2.5 MiB, the entry's later calls
+ * are deferred: they do not run, and the client sends them again. The margin of 1.5 MiB has room for one outcome of the
+ * largest size, all error messages, and the outcomes of the deferred calls.
  */
 const ENOUGH_RESULT_BYTES = 2.5 * 1024 * 1024;
 /**

@@ -43,7 +43,7 @@ export interface DefinitionSummary {
    * `state.accounts`, to a digest of the field's value.
    */
   readonly migrated: Map<string, string>;
-  /** Like `migrated`, but for the value that `state()` returns. Empty if `migrated` is empty. */
+  /** A digest of each top-level field that `state()` returns, by the field's path. Empty if `migrated` is empty. */
   readonly defaults: Map<string, string>;
 }
 
@@ -91,9 +91,8 @@ function compare(definition: ConfiguredDefinition, parts: Parts, old: Definition
   const { migrated, defaults } = digestsOf(definition, parts);
   for (const [path, digest] of migrated) {
     const before = old.migrated.get(path) ?? digest;
-    // A field's default is its value in `state()`. A migration that returns `{ ...state(), ... }` copies the defaults,
-    // so editing a default changes the migration's result. Allow such an edit: the migrated field then equals its
-    // default in both the old and the new code.
+    // Editing a default in `state()` does not count as editing the migration, although a migration may copy defaults.
+    // So accept a field that equals its default in both the old and the new code.
     if (before === digest || (before === old.defaults.get(path) && digest === defaults.get(path))) continue;
     const advice = `first run \`scriptorium rollback ${parts.kept.kept.at(-1)?.version}\``;
     throw new Error(

@@ -76,9 +76,9 @@ export class Events {
   }
 
   /**
-   * Whether the running command must be refused, because it has emitted events while memory is full of unflushed
-   * records. The leader slows clients down by the size of their commands, but that does not bound events: a small
-   * command can emit many of them.
+   * True if the running command has emitted events, but memory is full of unflushed records. The command is then
+   * refused, and its client must wait for a flush. Events need this limit because the leader's backpressure sees only
+   * the size of commands.
    */
   get mustWait(): boolean {
     return this.#count > 0 && !this.#table.ledger.admitsCopies;

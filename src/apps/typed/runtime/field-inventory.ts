@@ -34,15 +34,14 @@ export class FieldInventory {
   }
 
   /**
-   * Describes what this state seems to have lost in a migration, or returns null. There are two signs of a loss:
+   * Describes what this state seems to have lost in a migration, or returns null. There are three signs of a loss:
    *
    * 1. This state has an `invalid` value, although neither `before` nor `initial` has one.
-   * 2. A field is `undefined` wherever it occurs in this state, and there is further evidence:
-   *    - `initial` gives the field a value, or
-   *    - any field name had values in `before`, and has none now.
+   * 2. A field is empty, although `initial` gives the field a value.
+   * 3. A field is empty, and some field of `before` has lost all its values. The two fields need not be the same.
    *
-   * The second sign is ignored for a field that is `undefined` somewhere in `initial`, or that was already `undefined`
-   * wherever it occurred in `before`.
+   * A field is empty if it is `undefined` wherever it occurs. An empty field is ignored if it was already empty in
+   * `before`, or if it is `undefined` somewhere in `initial`.
    *
    * @param before The inventory of the state before the migration.
    * @param initial The inventory of the state that the new code's `state()` returns.

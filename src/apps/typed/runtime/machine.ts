@@ -213,8 +213,8 @@ export class TypedMachine implements BuiltInStateMachine {
 }
 
 /**
- * Runs a command or query of the named logs, which throw only for bytes that they cannot decode. Such bytes were most
- * likely meant for another kind of state machine, so the error is reworded to name the right way to call this one.
+ * Runs a command or query of the named logs, and rewords any error to say how to call a typed state machine. The named
+ * logs throw only if they cannot decode the bytes. Such bytes were most likely meant for another kind of state machine.
  */
 function runInNamedLogs<Result>(what: string, run: () => Result): Result {
   try {

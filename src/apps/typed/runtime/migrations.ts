@@ -88,11 +88,8 @@ function migrate(old: Inherited, { version, migrations, context }: ConfiguredDef
     if (declared === undefined) throw new Error(`the state has version ${from}, and migrations.${to} is missing`);
     const migration: Migration = (before) => declared(before, context as never);
     steps.push(migration);
-    // Each migration gets a fresh copy of the state from the store, as it would if it were deployed alone. The previous
-    // migration's result can differ from a copy: two references to one object become two separate objects in a copy.
-    //
-    // For the first migration, `state` is already a fresh copy. `unused` hands it out only once, because `made` may run
-    // the migration a second time.
+    // Each migration must behave as if it were deployed alone, so each run gets a fresh copy of the stored state.
+    // To save one copy, the first run of the first migration gets `state`, which is still untouched.
     const unused = to === from + 1 ? [state] : [];
     ({ state, store } = made(`the migration to version ${to}`, () =>
       migration((unused.pop() ?? store.copy()) as never),
@@ -190,8 +187,8 @@ function findOtherField(state: Fields, defaults: Fields, old: Store): string | n
 }
 
 /**
- * Builds a store from the state that `make` returns. If a library that `make` calls uses the clock or randomness,
- * `make` runs again, to check that its result does not depend on them.
+ * Builds a store from the state that `make` returns. The state must not depend on the clock or on randomness. To check
+ * that, this function may call `make` more than once.
  */
 function made(what: string, make: () => unknown): { state: Fields; store: Store } {
   const run = () => {

@@ -36,8 +36,8 @@ export class Parts {
   readonly kept: KeptStates;
   store: Store;
   /**
-   * A description of a likely mistake in this code's migration of the restored state, such as a field that was renamed
-   * without a migration. If it is not null, the deploy is refused. It is not part of the replicated state.
+   * The reason to refuse a deploy, or null. `restore` sets a reason if a migration seems to be wrong or missing. This
+   * field is not part of the replicated state.
    */
   misfit: string | null = null;
   /** The runtime version for which the machine was bundled (bundle.ts). It selects behaviour and formats. */

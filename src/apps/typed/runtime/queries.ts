@@ -20,9 +20,9 @@ import type { ConfiguredDefinition } from './settings.ts';
 const MAX_ANSWER_BYTES = MAX_RESULT_BYTES - 1024;
 
 /**
- * Options for `withoutClockOrRandomness`. If a query has used the clock or randomness, that function runs the query
- * again with other times and random numbers, and throws unless `isSame` finds the answers equal. With `isLogged: false`
- * the first run sees the real time, which is safe because answers do not become replicated state.
+ * Options for the check that a query's answer does not depend on the clock or on randomness. The check may run the
+ * query several times, and compares the answers with `isSame`. `isLogged` is false because an answer does not become
+ * replicated state.
  */
 const ANSWERS = {
   isSame: (one: CallOutcome, other: CallOutcome) =>

@@ -100,9 +100,9 @@ export const describeKept = ({ version }: ConfiguredDefinition, { kept, last }: 
   outcomeOf(OUTCOME.returned, { version, kept, last } satisfies RollbackAnswer);
 
 /**
- * Throws if the code in the dry run of an ordinary deploy has caused a rollback that affects any calls. Code causes a
- * rollback when it loads a state of a newer version than its own, and `fresh` is then the rollback's report. Without
- * this check, starting a worker with outdated code could undo what clients have done.
+ * Keeps an ordinary deploy from undoing what clients have done. Outdated code rolls back a newer state simply by
+ * loading that state. This check runs in the deploy's dry run, and throws if such a rollback has affected any calls.
+ * `fresh` is the rollback's report, or null if there was no rollback.
  */
 export function checkNothingUndone({ fresh }: KeptStates): void {
   if (fresh === null || fresh.groups.length === 0) return;

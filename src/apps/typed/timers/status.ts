@@ -32,8 +32,8 @@ export interface TimersStatus extends TimerStats {
 }
 
 /**
- * What the state machine reports to the worker's service that fires the timers. `mustWait` means that no timer may fire
- * now, because too many records of named logs have not been flushed to a data blob yet.
+ * What the state machine reports to the service that fires the timers. `mustWait` means that timers are paused until
+ * the named logs are flushed. A timer's handler may append to a named log, and the memory for new records is full.
  */
 export type TimersReport = TimerStats & { readonly mustWait?: true };
 

@@ -62,8 +62,8 @@ export class TimerTable {
    * The running command's changes: each timer that it has set, and null for each that it has cancelled. The key is the
    * timer's id, or its sequence number if it has no id.
    *
-   * The changes reach the queue only in `commit`, after the command has returned. Inside a command, the stack may be so
-   * deep that any call overflows it. An overflow in the middle of an update would corrupt the queue's binary heap.
+   * The changes wait here until `commit`, to protect the queue from a stack overflow. A deeply recursive command could
+   * otherwise overflow the stack in the middle of an update, and leave the queue corrupt.
    */
   readonly #changes = new SmallMap<string | number, QueuedTimer | null>();
   #setByCommand = 0;

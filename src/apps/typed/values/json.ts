@@ -37,7 +37,7 @@ function lostKindOf(holder: Record<string, unknown>, key: string, value: unknown
   if (typeof value === 'number') return Number.isFinite(value) ? null : String(value);
   if (value === undefined) return Array.isArray(holder) ? 'undefined in an array' : null;
   if (typeof value !== 'object') return `a ${typeof value}`;
-  // If only `toJSON` has made the value null, the object is lost. This happens to an invalid Date.
+  // An object is lost if its `toJSON` method returns null. This happens to an invalid Date.
   if (value === null) return holder[key] === null ? null : `an invalid ${typeOf(holder[key] as object)}`;
   if (Buffer.isBuffer(holder[key])) return 'a value of type Buffer';
   return PLAIN.includes(Object.getPrototypeOf(value)) ? null : `a value of type ${typeOf(value)}`;

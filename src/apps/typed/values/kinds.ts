@@ -12,8 +12,8 @@ export type ContainerKind = 'object' | 'dictionary' | 'array' | 'map' | 'set';
 export type Kind = ContainerKind | 'date' | 'bytes';
 
 /**
- * Saves Node's original functions when this module loads. In a machine's thread, guards/drafts.ts later replaces them
- * with versions that treat a draft, which is a proxy for part of the state, as plain data.
+ * The original versions of three functions of `node:util`. In a machine's thread, guards/drafts.ts later patches
+ * `node:util` to treat drafts (proxies for parts of the state) as plain data.
  */
 const { isMap, isSet, isEqual } = { ...types, isEqual: isDeepStrictEqual };
 

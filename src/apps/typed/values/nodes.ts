@@ -145,7 +145,8 @@ export class Table extends Container {
 
   constructor(kind: ContainerKind) {
     super(kind);
-    this.low = -TAG[kind]; // An array's hash is never negative, so no array has the hash of an empty table.
+    // Give each kind of empty container a different hash. An empty array has the hash 0.
+    this.low = -TAG[kind];
   }
 
   get size(): number {
@@ -185,9 +186,9 @@ export class Table extends Container {
   /**
    * Inserts an entry between its `previous` and `next`.
    *
-   * If a command recurses deeply, the stack can overflow inside this method. A rollback unlinks the entry only if
-   * `linked` was set, so an overflow must not leave the entry half linked. That is why `#hashOrder`, which needs the
-   * most stack, comes first. A half-updated hash does no harm, because a rollback always restores the hash.
+   * A stack overflow must not leave the entry half linked, because a rollback could not repair the list. So call
+   * `#hashOrder` first: it needs the most stack, and thus overflows before the list is changed. A rollback always
+   * restores the hash.
    */
   link(entry: Entry): void {
     this.#hashOrder(entry, 1);

@@ -57,10 +57,9 @@ export class Transaction implements Scope {
    * Converts a value that the command has left in the state into its stored form. Plain JavaScript objects are copied
    * into new nodes.
    *
-   * The state must remain a tree, even if the command has put one node in several places. So only the first place that
-   * the commit visits gets the node itself, and every further place gets a copy. A node that was merely moved is thus
-   * not copied. If the node is also still in its original place, the commit sees that: the command has read the node
-   * from there, and the commit visits every place that the command has read.
+   * The state must remain a tree, even if the command has put one node in several places. So the first place that the
+   * commit visits gets the node itself, and every further place gets a copy. The commit visits the node's original
+   * place too, because the command has read the node from there.
    */
   settle(value: unknown, depth: number): Stored {
     if (isPrimitive(value)) return value;

@@ -36,9 +36,8 @@ import { httpOptions } from '../../services/streams/options.ts';
 
 const REPLAY_PROGRESS_MILLIS = 2000;
 /**
- * The workers' `--retain-log-mib`. For slow readers, the scribes keep the entries that a snapshot covers until the log
- * has grown by this much more. The flag defaults to a quarter of `--snapshot-log-mib`, which `dev` sets very low. So
- * `dev` passes the value that an ordinary worker has by default.
+ * Gives slow readers as much old log as they get in an ordinary cluster. `dev` passes this value as `--retain-log-mib`,
+ * because that flag's default shrinks with the snapshot interval, and `dev` takes snapshots often.
  */
 const RETAIN_LOG_MIB = 64;
 

@@ -45,8 +45,8 @@ async function flagsAndFiles(given: Given) {
     ...(archive !== undefined && { '--archive': archive }),
   };
   const files: Record<string, string> = {};
-  // Adds a file to copy to the hosts, and a flag with the file's path. Pass `whyFixed` if the file must stay as an
-  // earlier `fleet up` installed it. A different `text` is then refused, with `whyFixed` as the advice in the error.
+  // Adds a file to copy to the hosts, and a flag with the file's path. With `whyFixed`, the file must not change after
+  // an earlier `fleet up`. A change is then refused with an error, and `whyFixed` is the error's advice to the user.
   const bring = (flag: string, name: string, text: string, whyFixed?: string): void => {
     const path = `files/${name}`;
     const here = join(outDir, 'files', name);

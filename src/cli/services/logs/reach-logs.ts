@@ -18,9 +18,9 @@ export const DEADLINE_MILLIS = 30_000;
 const RETRY_MILLIS = 200;
 
 /**
- * Returns the leader's status, as soon as it shows whether the state machine has named logs. Statistics of named logs
- * show that it has. Their absence shows the opposite only once the leader is ready, so this function waits for either
- * the statistics or a ready leader. Rejects with NO_LEADER after `DEADLINE_MILLIS`.
+ * Returns the leader's status, from which the caller can tell whether the state machine has named logs. A leader that
+ * is not ready may not report their statistics yet. So this function waits until the leader reports those statistics or
+ * is ready. Rejects with NO_LEADER after `DEADLINE_MILLIS`.
  */
 async function findLeader(contacts: ClusterContacts): Promise<WorkerStatus> {
   const watch = new ClusterWatch();

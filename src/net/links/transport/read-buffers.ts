@@ -64,8 +64,8 @@ export class ReadBuffers extends EventEmitter {
       this.#usedBytes = 0;
     }
     assert(this.#current.length - this.#usedBytes > LARGE_READ_BYTES, 'a read buffer has room for the next read');
-    // Leave the last byte unused, so that no message fills a whole buffer. `keptFrame` (transport.ts) may let a
-    // receiver keep such a message without copying it, and the message would be overwritten when the buffer is reused.
+    // Leave the last byte unused, so that `keptFrame` (transport.ts) copies every message before the buffer is reused.
+    // `keptFrame` may skip the copy only if a message fills its whole buffer.
     return this.#current.subarray(this.#usedBytes, -1);
   }
 }

@@ -2,8 +2,8 @@
  * Implements `Link` on one of Node's sockets, after the upgrade to WebSocket. A `Framing` encodes and decodes the
  * frames. This class adds the close handshake and answers pings.
  *
- * It also sends receipts (receipts.ts), which are unsolicited pongs. While a peer sends much data, its pings are queued
- * behind that data, and are answered late. The receipts show that peer in the meantime that this side is alive.
+ * The class also sends unsolicited pongs, called receipts (receipts.ts), to show that this side is alive. Ordinary
+ * pongs can come too late, because a busy peer's pings are queued behind its data.
  */
 import type { Socket } from 'node:net';
 import type { NativeLink } from '../../../base/addon/addon.ts';

@@ -38,7 +38,7 @@ export interface Link {
   readonly givesFramesAway?: boolean;
   /** Set if the addon reads and writes this link. */
   readonly native?: NativeLink | null;
-  /** True if the peer has announced that its end of the link is native. With TLS, the two ends may differ. */
+  /** True if the peer has announced that its end of the link is native. This end need not be native too. */
   readonly isPeerNative?: boolean;
   /**
    * How long the addon held back the frame that is now being passed to the `message` handler. On a leader, the addon

@@ -18,9 +18,8 @@ const REFUSAL_HEADER = 'scriptorium-refusal';
  */
 const NATIVE_HEADER = 'scriptorium-native';
 /**
- * With this response header, the acceptor says that the dialler need not split large messages into fragments.
- * Fragments are for an acceptor that uses uWebSockets.js. That library reports nothing until a whole message has
- * arrived, so the dialler would seem silent for that long (see `sendsFragments` in framing.ts).
+ * A response header that lets the dialler send large messages whole. Without the header, the dialler may split large
+ * messages into fragments, which only uWebSockets.js needs (see `sendsFragments` in framing.ts).
  */
 const WHOLE_HEADER = 'scriptorium-whole';
 const MAX_REFUSAL_CHARACTERS = 400;

@@ -7,7 +7,7 @@
  */
 import { closeSync, openSync, readFileSync } from 'node:fs';
 
-/** Only this share of a port's connection limit is available to clients that have not sent a request yet. */
+/** The maximum length of the list of evictable connections, as a share of the port's connection limit. */
 const UNAUTHENTICATED_SHARE = 1 / 8;
 const MIN_UNAUTHENTICATED = 4;
 

@@ -97,8 +97,9 @@ class UwsLink implements Link {
 
   /**
    * Called for each ping or pong, which shows that the peer is alive.
-   * @param isFragment True if this pong means that another `MARK_BYTES` of a large message have arrived. The library
-   *   reports only whole messages, so a dialler sends a large one in fragments of that size, with pongs between them.
+   * The library reports nothing until a message is complete. To show progress, a dialler splits a large message into
+   * fragments, and sends a pong between them.
+   * @param isFragment True if this pong follows a fragment. The size of that fragment is `MARK_BYTES`.
    */
   mark(isFragment: boolean): void {
     this.#received += 1;

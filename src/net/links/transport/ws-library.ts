@@ -1,9 +1,9 @@
 /**
  * The two classes of the library `ws` that links use: `Receiver` reads frames, and `Sender.frame` makes them.
  *
- * Links cannot use the library's class `WebSocket`, which always performs the opening handshake itself, with
- * `node:http`. That causes two problems:
- * - We choose between `ws` and the C++ addon only after the handshake.
+ * Links avoid the library's class `WebSocket`, because that class always performs the opening handshake itself, using
+ * `node:http`. We need our own handshake for two reasons:
+ * - The handshake must be over before we choose between `ws` and the C++ addon.
  * - Bun's `node:http` cannot use a socket that we supply.
  *
  * `ws` exports `Receiver` and `Sender` without types, so this file declares the parts that we rely on.

@@ -53,9 +53,9 @@ const ABANDON_COPY_SHARE = 9 / 10;
 
 /**
  * Which state the meter measures:
- * - `copied`: the worker's state, of which a temporary second copy is made to verify each snapshot.
- * - `single`: the worker's state, if the state machine has no snapshots.
- * - `copy`: such a temporary second copy.
+ * - `copied`: the worker's original state. Room is needed for a second copy, which verifies each snapshot.
+ * - `single`: the worker's original state, if the state machine has no snapshots.
+ * - `copy`: the temporary second copy itself.
  */
 export type StateKind = 'copied' | 'single' | 'copy';
 

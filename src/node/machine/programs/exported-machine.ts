@@ -21,8 +21,8 @@ const isDefined = (value: unknown): boolean => typeof value === 'function' && DE
  * So a module that exports a typed machine and a different default function is refused. The application may mean
  * either, and workers could silently run the wrong one.
  *
- * @param mayBeLogged - True if the code may come from the replicated log. A default function then wins over all other
- *   candidates. Earlier versions of scriptorium chose the default export, and code that they logged must still load.
+ * @param mayBeLogged - True if the module might come from the replicated log. A default function then wins over all
+ *   other candidates. Earlier versions of scriptorium chose the default export, and old log entries must still work.
  */
 export function exportedMachine(exports: { readonly default?: unknown }, mayBeLogged = false): unknown {
   // The exports of a CommonJS module are properties of the default export.

@@ -23,9 +23,8 @@ let loads = 0;
  * Evaluates a program, and returns the state machine's factory that it exports. Each call makes a new instance of a
  * bundle. This function replaces globals, so call it only in a thread that is reserved for the state machine.
  * @param home - The URL of the worker's module. The search for native packages starts in its directory.
- * @param mayBeLogged - True if the code may come from the replicated log. Normally, a module is refused if several of
- *   its exports could be the state machine. With this flag, its default export is used. Earlier versions of scriptorium
- *   accepted such modules, and code that those versions logged must still load.
+ * @param mayBeLogged - Pass true if the code may come from the replicated log. Old code in the log must still load, so
+ *   the flag selects an older rule: a default export wins over any other state machine that the module exports.
  * @throws What the module's top level throws.
  */
 export async function loadProgram(program: Program, home: string, mayBeLogged = false): Promise<unknown> {

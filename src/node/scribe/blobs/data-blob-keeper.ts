@@ -73,9 +73,10 @@ interface WaitingFacts extends Unarchived {
 }
 
 /**
- * Holds back catalogs until the archive has the log up to their index. By then, the archive also has every data blob
- * that they declare dead, so the scribe's copy can go. The wait ends early if the dead data blobs take more than
- * `maxUnarchivedBytes`, or if the disk is short of space and holds any of them.
+ * Delays each catalog until the archive has the log up to the catalog's index. The delay lets the archive copy dead
+ * data blobs before the scribe deletes them. The delay ends early in two cases:
+ * - The dead data blobs on this disk take more than `maxUnarchivedBytes`.
+ * - This disk is short of space, and has at least one dead data blob.
  */
 export class WaitingCatalogs {
   /**

@@ -40,8 +40,8 @@ export class ObjectKeeper {
    *
    * @param known Given only when the object is copied from another scribe.
    * @param known.bytes The object's size. The object is refused immediately if the disk has no room for it.
-   * @param known.covers Only unverified snapshots up to this log index may be dropped. If the object is a snapshot that
-   *   is new to this scribe, pass the last index that it covers; otherwise 0. Without `known`, there is no such limit.
+   * @param known.covers Protects newer snapshots: no snapshot that ends after this log index is dropped to make room.
+   *   For a snapshot that is new to this scribe, pass the snapshot's last index. Otherwise pass 0, which protects all.
    */
   async store(
     kind: ObjectKind,

@@ -42,8 +42,8 @@ const SCRUB_BYTES_PER_MILLI = (8 * 1024 * 1024) / 1000;
 const MIN_SCRUB_PAUSE_MILLIS = 2000;
 const MAX_SCRUB_PAUSE_MILLIS = 6 * 3600_000;
 /**
- * Caps the duration of a pass when the pause is computed. Each read adds this much to the cap, plus the time for its
- * bytes at SCRUB_BYTES_PER_MILLI. Without the cap, one stall of the disk would postpone the next pass for minutes.
+ * The time allowed for one read of the scrubber, on top of the time for its bytes. Only the allowed time counts towards
+ * the pause after the pass. One stall of the disk would otherwise postpone the next pass for minutes.
  */
 const MAX_SCRUB_STEP_MILLIS = 50;
 /** A round stops fetching data blobs after this time, so that the next round can fetch an urgently needed snapshot. */
@@ -94,9 +94,8 @@ export class BlobRepair {
   missingDataBlobs: readonly Pick<FoundDataBlob, 'id' | 'size'>[] = [];
   readonly repaired = { objects: 0, dataBlobs: 0 };
   /**
-   * A joining scribe does not become a voter until this is true. It is true if the last round fetched all available
-   * objects and data blobs, and at most one of those data blobs had been absent here. Fetching more than one takes so
-   * long that the other scribes could meanwhile get far ahead again.
+   * A joining scribe becomes a voter only once this is true. The last round must have had little to fetch (at most one
+   * new data blob), and must have left nothing more to fetch. After a longer round, the other scribes may be far ahead.
    */
   hasCaughtUp = false;
   readonly #store: RepairParts;
@@ -244,9 +243,8 @@ export class BlobRepair {
       ({ id, lastIndex }) => lastIndex <= scanner.scanned || (options.isJoining() && id <= covered),
     );
     const elsewhere = new Set(found.map(({ id }) => id));
-    // Look for needed data blobs that no other scribe has. The newest received catalog says which are needed. Do not
-    // use `dataBlobs.catalog` here: a received catalog takes effect there only once the archive has the log up to the
-    // catalog's index. A lost data blob stalls the archive, so that may never happen.
+    // Find the needed data blobs that no other scribe has. Use `receivedCatalog` for this, because `catalog` may stay
+    // out of date forever: `catalog` waits for the archive, and a lost data blob stalls the archive.
     const { live, open } = dataBlobs.receivedCatalog;
     const nowhere = [
       ...live.filter((id) => !open.includes(id)).map((id) => ({ id, size: 0 })),

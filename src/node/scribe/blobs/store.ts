@@ -171,7 +171,7 @@ export class BlobStore {
 
   /**
    * Runs two steps:
-   * - `keep`: if the scanner has failed to save the positions of the out-of-line values, it tries again.
+   * - `keep`: retries a failed `BulkScanner.keep()`, which saves where each out-of-line value lies in the journal.
    * - `compact`: compacts the kept segments.
    *
    * The second step runs even if the first fails, because either step may free the disk space that the other needs.

@@ -31,9 +31,8 @@ const PLAN_SEGMENTS = 1 / 256;
 /** The free space is measured again when the log has grown by this much. */
 const MEASURE_SEGMENTS = 1 / 8;
 /**
- * The next snapshot is due when the log has grown by a certain number of bytes. A batch whose out-of-line value is
- * still needed counts as at most this many bytes, because a snapshot would gain little: it would not free the value's
- * space, and replaying the log does not read the value anyway.
+ * The most that one batch with a needed out-of-line value counts towards triggering a snapshot. Taking a snapshot
+ * earlier would gain little, because the snapshot would not free the value's space.
  */
 const MAX_COUNTED_BYTES = 64 * 1024;
 /** The shortest time between retention runs that the log's growth triggers. One run costs more than a large append. */
@@ -62,8 +61,8 @@ interface Kept extends KeptSnapshot {
  */
 const MIN_HEADROOM_SEGMENTS = 1 / 16;
 /**
- * A log smaller than this is not worth a snapshot, so it gets only the minimum reserve. Such a log can then grow even
- * if the disk has no room for a snapshot. Otherwise a nearly full disk would also block the commands that delete data.
+ * A log smaller than this is not worth a snapshot, and gets only the minimum reserve. A larger reserve might not fit on
+ * a nearly full disk. All commands would then wait, even the commands that would free space by deleting data.
  */
 const MIN_LOG_SEGMENTS = 1 / 8;
 /** The expected size of the next snapshot is `snapshotBytes + GROWTH * logBytes`; see `DiskFacts`. */
@@ -206,8 +205,8 @@ export class LogStart {
     const disk = this.#disk();
     this.#reserve(disk);
     const before = this.#facts(disk);
-    // If the start does not move, choose the snapshot at the current start. The core takes its configuration from that
-    // snapshot, and may not have received it yet if the snapshot was lost from the disk and then stored again.
+    // If the start does not move, choose the snapshot at the current start. That snapshot may have just been repaired,
+    // and the core then still needs the configuration that the snapshot holds.
     const start =
       nextStart(before) ?? before.snapshots.findLast(({ isWhole, index }) => isWhole && index === before.logStart);
     if (
@@ -236,11 +235,11 @@ export class LogStart {
   }
 
   /**
-   * Returns true if the log up to `start` can be dropped without losing out-of-line values. Otherwise returns false,
-   * preserves those values in the background (`BulkScanner.keep`), and then runs `moveUp` again.
+   * Returns true if the log up to `start` may be dropped now. Returns false if its out-of-line values must first be
+   * preserved. This method then preserves the values in the background (`BulkScanner.keep`), and runs `moveUp` again.
    *
-   * If preserving fails for lack of space, the entries are dropped anyway. That is safe, because a snapshot counts as
-   * verified only after a quorum of scribes has preserved the out-of-line values up to that snapshot.
+   * If the disk has no space to preserve the values, the log may be dropped anyway. That is safe, because a snapshot
+   * counts as verified only after a quorum of scribes has preserved the out-of-line values up to that snapshot.
    */
   #hasKept(start: Kept): boolean {
     const { index, isReached } = start;

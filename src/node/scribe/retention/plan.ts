@@ -1,8 +1,9 @@
 /**
  * The retention policy of a scribe, as pure functions: where the log should start, and which snapshots to keep.
- * log-start.ts carries out the decisions. A snapshot is called "whole" if it is verified and undamaged. A log always
- * starts at index 0, or right after a whole snapshot on the same disk. Moving the start to a newer snapshot drops the
- * entries that this snapshot covers.
+ * log-start.ts carries out the decisions. A snapshot is called "whole" if it is verified and undamaged.
+ *
+ * The log's "start" is the index just before its first entry. The start is always 0, or the index of a whole snapshot
+ * on the same disk. Moving the start to a newer snapshot drops the entries that this snapshot covers.
  *
  * Old entries ("history") are still useful to the archive and to readers that lag. So before the start moves to a newer
  * snapshot, the scribe waits for three things:
@@ -19,11 +20,10 @@ import type { Index } from '../../../core/types.ts';
 import type { Retention } from '../../../wire/objects.ts';
 
 /**
- * These two factors limit how long a slow reader can keep the log's start from moving to a snapshot. The reader's hold
- * is ignored once the log after that snapshot has reached both of these sizes:
- * - `HOLD_FACTOR * retention.bytes`.
- * - `HOLD_SHARE * snapshot.bytes`. This matters for a large state. Between two snapshots, the log then grows by about
- *   the state's size, which can be far more than `retention.bytes`.
+ * A slow reader must not keep old entries forever. The reader's hold is ignored once the log after a snapshot has
+ * reached both of these sizes:
+ * - `HOLD_FACTOR` times the configured retention in bytes.
+ * - `HOLD_SHARE` of the snapshot's size. This gives readers more time if the state is large.
  */
 const HOLD_FACTOR = 3;
 const HOLD_SHARE = 3 / 4;

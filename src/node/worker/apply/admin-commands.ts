@@ -33,7 +33,7 @@ interface AdminCommandsOptions {
   readonly timing: WorkerOptions;
   readonly clock: Clock;
   readonly log: Logger;
-  /** Called when the driver has stopped, because the state machine must be rebuilt without a skipped entry. */
+  /** Restarts the worker, in order to rebuild its state without a skipped entry. The caller stops the driver first. */
   restart(): void;
 }
 

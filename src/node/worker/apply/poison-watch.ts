@@ -71,8 +71,8 @@ export class PoisonWatch {
     if (stuckAt === null) return;
     const scribes = await peers.scribes(members.memberAddresses);
     const newest = Math.max(0, ...scribes.map(({ status }) => status.snapshot?.index ?? 0));
-    // A snapshot from before the entry `stuckAt` may help a diverged worker, because it may cover the cause of the
-    // divergence. Try each such snapshot only once: if it cannot be restored, the worker would restart forever.
+    // A diverged worker may have gone wrong at an entry before `stuckAt`, so even a snapshot before `stuckAt` may help.
+    // Try each such snapshot only once: if the snapshot cannot be restored, the worker would restart forever.
     // `options.needs` is the index of the snapshot that the last restart asked for.
     const hasTried = newest < stuckAt && newest === options.needs;
     if (hasTried || !options.poison.isHelpedBy(newest)) return;

@@ -117,8 +117,8 @@ export class Deploys {
   }
 
   /**
-   * Records the state machine's code in the log, if this worker leads and the log names no code yet. Call this when the
-   * worker's role changes, and when entries are applied while new commands are held back.
+   * Records the state machine's code in the log, if this worker leads and the log names no code yet. Call this whenever
+   * the worker may have become ready to lead: after its role has changed, or after it has applied entries.
    */
   changed(): void {
     void this.#nameMachine();
@@ -308,10 +308,10 @@ export class Deploys {
   }
 
   /**
-   * Tests the new code, `to`, one last time, and then appends its code upgrade. In the test, the new code must answer
-   * one query on a copy of the newest state. Without a query, the test is skipped.
-   * @param condition - The query. The default is the `dryRunQuery` of the new code's runtime, such as that of typed
-   *   machines. That query throws if the code cannot work with the state.
+   * Tests the new code, `to`, one last time, and then appends its code upgrade. The test runs one query on a copy of
+   * the newest state, and fails if the query throws.
+   * @param condition - The query for the test. Only typed machines have a default query. Other state machines are
+   *   tested only if `condition` is given.
    */
   async #order(to: MachineCode, condition?: Uint8Array): Promise<void> {
     const { host } = this.#worker;

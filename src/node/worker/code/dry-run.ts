@@ -35,18 +35,19 @@ const SMALL_SNAPSHOT_BLOCKS = 1000;
 const MAX_BLOCKS = 256 * 1024;
 
 /**
- * Takes and verifies a snapshot with the running code. An upgrade would lose any state that this snapshot leaves out.
+ * Checks that the running code's snapshots are complete, by taking and verifying one. An upgrade passes the state on
+ * through a snapshot, so an incomplete snapshot would lose data.
  */
 export async function verifyOldCode(snapshots: Snapshots, to: MachineCode): Promise<void> {
   await snapshots.urgently(() => snapshots.take()).catch(blameOldCode(to));
 }
 
 /**
- * Dry-runs the new code `to` on a copy of the state. Rejects unless the new code:
- * - restores the old code's snapshot,
- * - still requires each of `services`, which are the services that store data blobs,
- * - behaves the same after it has restored a snapshot of its own, and
- * - applies the most recent commands without crashing.
+ * Dry-runs the new code `to` on a copy of the state, and rejects if a test fails. The new code must:
+ * - restore the old code's snapshot,
+ * - list all of `services` in its `requiredServices`, so that their data blobs are still archived and deleted,
+ * - behave the same after restoring a snapshot of its own, and
+ * - apply the most recent commands without crashing.
  *
  * If the old and the new code have the same runtime, two more things happen:
  * - Recent calls that succeeded under the old code must not throw under the new code.
@@ -92,8 +93,8 @@ export async function tryCode(
   const queries = [...worker.driver.live.recentQueries, EMPTY_QUERY];
   const isTried = (await attempt(queries, runtime).catch(blameOldCode(to))) || (await attempt([], runtime));
   if (!isTried) await attempt([], null);
-  // Let the new code apply the recent commands to the state from before those commands. This test depends only on the
-  // log, which is the same on all workers, so only the leader runs it.
+  // The tests above used the newest state. Now test the recent commands on the earlier state in which they first ran.
+  // Only the leader runs this test, because the result depends only on the log, which all workers share.
   if (runtime !== null && worker.driver.core.role === 'leader')
     await blameNewCode(to, async () => refuseFailure(await recent?.findFailure(snapshots, runtime, to)));
 }
@@ -176,7 +177,7 @@ async function followLive(worker: RunningWorker, copy: Shadow): Promise<StateHas
   return live;
 }
 
-/** Returns the query that throws if `code` cannot work with the state; undefined if `code` has no runtime. */
+/** Returns a query that tests whether `code` can work with the state. Returns undefined if `code` has no runtime. */
 export async function dryRunQueryOf({ library }: MachineHost, code: MachineCode): Promise<Uint8Array | undefined> {
   return (await runtimeOf(await library.programOf(code)))?.dryRunQuery;
 }

@@ -64,9 +64,9 @@ export class RecentCommands {
     );
     const answered = this.#batches.slice(deploy + 1);
     const first = answered[0]?.firstIndex ?? 0;
-    // Choose the snapshot `start` from which to rebuild the earlier state. The best is the newest snapshot before
-    // `answered`, or the beginning of the log (undefined) if there is none: all these batches can then be tested.
-    // If that fails, try the later snapshots, oldest first. With those, only the batches after the snapshot are tested.
+    // Test as many batches as possible. Only batches after the snapshot `start` can be tested, so try in this order:
+    // 1. The newest snapshot before the index `first`. If there is none, the state is rebuilt from the log's beginning.
+    // 2. The later snapshots, oldest first.
     const later = this.#starts.filter(({ id }) => id.index >= first).reverse();
     for (const start of [this.#starts.find(({ id }) => id.index < first), ...later]) {
       const batches = answered.filter(({ firstIndex }) => firstIndex > (start?.id.index ?? 0));

@@ -136,8 +136,8 @@ export class ScribeDelays {
     const oldest = Math.max(0, this.#count - KEPT_BATCHES);
     let at = this.#count - 1;
     while (at > oldest && this.#lasts[at % KEPT_BATCHES]! > durable) at -= 1;
-    // `at` is the newest kept batch that the reply covers. Skip it if it was durable before this reply, because it
-    // would overstate the delay. That happens if the reply adds only batches without proposals, which are not kept.
+    // Record a delay only if the batch at `at` is newly durable. A batch that an earlier reply has already covered
+    // would overstate the delay.
     if (at < 0 || this.#lasts[at % KEPT_BATCHES]! < firstNew) return;
     scribe.delays.record((now - this.#times[at % KEPT_BATCHES]!) * 1000);
   }

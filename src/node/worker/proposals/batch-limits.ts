@@ -8,18 +8,19 @@ export interface BatchLimits {
   /**
    * Size in bytes up to which a leader puts waiting commands into one batch of the log: 4 KiB to 1 MiB. Commands that
    * were proposed together stay in one batch, even beyond this size.
-   * @defaultValue grows with the load, from 128 KiB to 1 MiB: a third of the size of all unanswered commands, or half
-   * of that size on a computer with fewer than three processors
+   *
+   * By default, the leader adapts this size to the load. The leader aims at a third of all unanswered bytes. With fewer
+   * than three processors, the leader aims at half.
+   * @defaultValue between 128 KiB and 1 MiB, depending on the load
    */
   readonly maxBatchBytes?: number | undefined;
   /**
    * Maximum number of batches that a leader has sent and that are not yet committed: 1 to 64.
    *
-   * Below this limit, two rules hold back a batch that could still grow:
-   * - While 8 or more batches are in flight, the batch waits until it reaches `maxBatchBytes`, or 128 KiB if that
-   *   option is not set. This keeps a slow disk busy, without sending needlessly small batches to a fast disk.
-   * - If `maxBatchBytes` is not set and a heavy load has raised its default to 1 MiB, the batch waits until it is full
-   *   or no batch is in flight.
+   * Larger batches cost less per command. So even below this limit, the leader lets a batch wait for more commands:
+   * - While 8 or more batches are in flight, a batch waits until it reaches `maxBatchBytes` (128 KiB if not set).
+   * - Under heavy load, the default batch size grows to 1 MiB. A batch then waits until it is full, or until no batch
+   *   is in flight.
    * @defaultValue 32 batches
    */
   readonly maxBatchesInFlight?: number | undefined;

@@ -39,8 +39,8 @@ export class BatchMemory {
   readonly #pool = new BufferPool(MAX_IDLE_BYTES);
   readonly #isAllSent: () => boolean;
   /**
-   * Buffers of applied batches that the core or a link may still read, oldest first. `linkEnded` replaces this array.
-   * A batch adds its buffer only if the array is still the same as when the batch was created.
+   * Buffers of applied batches that the core or a link may still read, oldest first.
+   * To keep the buffers of all existing batches from being reused, `linkEnded` replaces the array with a new one.
    */
   #waiting: { readonly last: Index; readonly buffer: Buffer }[] = [];
   #waitingBytes = 0;

@@ -96,7 +96,7 @@ export class OutOfLineSpace {
     const admitted = this.#admittedBytes;
     if (credit.isAsking || (now - credit.askedAt < ASK_MILLIS && admitted <= credit.renewAt)) return credit;
     this.#credits.set(scribe, Object.assign(credit, { askedAt: now, renewAt: Infinity, isAsking: true }));
-    // The pending bytes may not be on the scribe's disk yet, so they must come out of the free space that it reports.
+    // The scribe's free space is counted from the bytes that are already stored. Pending bytes may still need room.
     const stored = admitted - this.#parts.pendingBytes();
     void ask(scribe, { kind: 'askSpace', bytes }, 'space')
       .then((space) => {

@@ -62,13 +62,13 @@ export interface Proposal {
   readonly evenIfFull: boolean;
   /** True for synthetic load, such as a benchmark's entries, which no state machine sees. */
   readonly isSynthetic?: boolean;
-  /** The out-of-line value of the proposal's only entry. Its memory is valid only while `propose` runs. */
+  /** Requires a `count` of 1. The value's memory is valid only during the call that submits the proposal. */
   readonly outOfLineValue?: OutOfLineValue | undefined;
   /** True once its caller has given up. */
   readonly isWithdrawn?: boolean;
   /** How long the proposal may wait for a leader, in milliseconds. */
   readonly timeoutMillis: number;
-  /** Copies the proposal's entries to `writer`. Called only while `propose` runs: their memory may be reused later. */
+  /** Copies the entries to `writer`. The entries' memory is valid only during the call that submits the proposal. */
   write(writer: EntryWriter): void;
   settle(settlement: Settlement): void;
 }
@@ -172,8 +172,8 @@ export class Proposals {
   }
 
   /**
-   * When to close the open data blob, which receives the out-of-line values. Infinity if none is open. Also Infinity
-   * while a forming batch has pieces in the log, because the blob must stay open until that batch is logged too.
+   * The time at which the open data blob is due to be closed, or Infinity if none is open. The time is also Infinity
+   * while logged out-of-line values wait for their commands. A command must not refer to a data blob that is closed.
    */
   get dataBlobClosesAt(): number {
     return this.#forming[0]?.isBegun === true ? Number.POSITIVE_INFINITY : this.#dataBlob.closesAt;

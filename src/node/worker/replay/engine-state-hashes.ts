@@ -50,8 +50,8 @@ export class EngineStateHashes implements DriverObserver {
   #appendedTerm: Term | null = null;
   #cancelPause: () => void = () => {};
   /**
-   * The periodic job that runs `#passLeadOn`, or null if the worker has not diverged. The constructor can decide this
-   * once, because a worker that diverges restarts, and then creates a new `EngineStateHashes`.
+   * The periodic job that tries to transfer leadership away from a diverged worker. Null if this worker has not
+   * diverged. The field never has to change, because a worker that diverges restarts with a new `EngineStateHashes`.
    */
   readonly #transfers: PeriodicTask | null;
   #failedTransfers = 0;

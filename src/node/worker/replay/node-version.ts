@@ -66,7 +66,7 @@ export async function askOtherVersionForSnapshot(
   try {
     const [leader] = await peers.workers([address]);
     if (leader === undefined || nodeMajorOf(leader.status) === NODE_MAJOR) return;
-    // The last commands may have been answered by an earlier leader. If it ran this worker's version, replay is safe.
+    // No snapshot is needed if an earlier leader on this worker's version answered the newest commands in the log.
     if (leader.status.answeringNodeMajor === NODE_MAJOR) return;
     // Do not ask a leader whose automatic snapshots are turned off, which a null `logBytes` indicates.
     if (leader.status.snapshots.logBytes === null) return;

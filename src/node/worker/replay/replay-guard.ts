@@ -10,17 +10,17 @@
  * - It restores a snapshot that is newer than the one from which it started.
  * - An operator orders all workers to skip the entry with the leader's hash.
  *
- * `options.poison` remembers the divergence while the state machine restarts.
+ * Stopping restarts the state machine, so the divergence is recorded in `PoisonEntries`, which survives restarts.
  *
  * This file uses four terms:
  * - Entries are "verified" when the state hash at a later mark has matched. This may be weak evidence: some state
  *   hashes have only a checksum of the commands' results, and two different states can give the same results.
  * - Entries are "confirmed" when a digest of the whole state has matched too. A state hash has such a digest only if
  *   the state machine provides `digest`.
- * - A version of Node.js has "answered" a command if clients got the result from a leader on that version. Each mark
- *   records the major version of Node.js that answers the commands after the mark.
- * - A command is "foreign" if it was answered by a version other than this worker's. It may have led to a different
- *   state here, so the worker takes no snapshot while any foreign command is unconfirmed.
+ * - A command is "answered by" the version of Node.js on which the leader computed the client's result. Each mark
+ *   records the leader's major version, which holds for the commands after the mark.
+ * - A command is "foreign" if that leader ran a different version than this worker. This worker may then compute a
+ *   different state, so it takes no snapshot while any foreign command is unconfirmed.
  */
 
 import { DIVERGED_REPLAY, NOTABLE_MILLIS, REBUILT_ENGINE } from '../../../base/alarms/kinds.ts';
@@ -56,9 +56,9 @@ export class ReplayGuard implements DriverObserver, EngineGuard {
   /** Like `changedAt`, but only for foreign entries. */
   #foreignAt: Index = 0;
   /**
-   * The index from which foreign entries are unconfirmed, or null if none are. A matching digest confirms the entries
-   * up to the mark at which it was computed. The field is also reset to null at any mark from a leader that runs the
-   * same version of Node.js as this worker.
+   * The index from which foreign entries are unconfirmed, or null if none are. Two events end the doubt about an entry:
+   * - The digest at a later mark matches.
+   * - A leader on this worker's version of Node.js logs a mark. That leader's state then counts as the right one.
    */
   #unconfirmedFrom: Index | null = null;
   /** Index of the snapshot from which this state was restored; 0 if there was none. */

@@ -86,8 +86,8 @@ export class StateHashWriter implements DriverObserver {
   }
 
   /**
-   * True while new commands must wait. For example, a new leader whose predecessor ran another version of Node.js holds
-   * commands back until it has logged a mark. Each mark records the leader's version, for the commands that follow.
+   * True while new commands must wait. One reason to wait is that the leader's version of Node.js has changed. The log
+   * must show which version answered each command, so the new leader first logs a mark with its own version.
    */
   get holdsWrites(): boolean {
     return this.#holds > 0 || (this.#guard.followsOtherVersion && this.#leads);
@@ -257,8 +257,8 @@ export class StateHashWriter implements DriverObserver {
    * log may have produced a different state than clients have seen. To preserve what they have seen:
    *
    * 1. This worker offers leadership to a worker that runs the previous leader's version.
-   * 2. If none takes over, this worker logs an entry that announces the newest snapshot. Any worker that may have
-   *    computed a different state for entries that the snapshot covers then restarts from it (replay-guard.ts).
+   * 2. If none takes over, this worker announces the newest snapshot in the log. A worker restarts from that snapshot
+   *    if its own replay of the covered entries may be wrong (replay-guard.ts).
    *
    * Resolves with false if this worker no longer leads.
    */

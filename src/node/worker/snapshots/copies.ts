@@ -28,7 +28,10 @@ export interface Rebuilt {
   readonly copy: Shadow;
   /** The state hash that both the copy and the live state had at the copy's index. */
   readonly stateHash: StateHash;
-  /** The snapshot from which the copy started. Null if there was none, or if no scribe has the snapshot undamaged. */
+  /**
+   * The snapshot from which the copy started, provided that at least one scribe has all of it undamaged. Otherwise
+   * null, even if the snapshot could be pieced together from several scribes.
+   */
   readonly start: Snapshot | null;
 }
 

@@ -76,8 +76,8 @@ export class SmallState {
     const copied = (await this.#survives(copies, code)) ? await this.#copy(copies, code) : null;
     if (copied === null) return null;
     const { index } = copied.stateHash;
-    // Reuse the blocks of the last snapshot if the state has not changed since. Under real load it usually has, so test
-    // `lastChange` first, which saves asking the scribes for that snapshot.
+    // Reuse the last snapshot's blocks if the state is unchanged. The test of `lastChange` avoids a useless request to
+    // the scribes.
     const verified = driver.tally.lastChange < index ? await verifiedBlocks(copies, code, index) : null;
     if (verified !== null) return { ...copied, blocks: verified, later: copied.stateHash };
     const enough = driver.tally.commandBytes + FOLLOWING_BYTES;
@@ -108,9 +108,9 @@ export class SmallState {
   }
 
   /**
-   * Returns whether EMPTY_QUERY is known not to crash a state machine with `code`. `#copy` sends that query to the live
-   * state machine, so the query is first tried on a temporary one, once for each code. The temporary state machine is
-   * restored from a snapshot, so the result is false until `code` has made a snapshot.
+   * Returns true if it is safe to send EMPTY_QUERY to the live state machine. To find out, this method tests whether
+   * the query crashes a temporary copy. The test needs a snapshot that `code` has made. Without such a snapshot, the
+   * result is false.
    */
   async #survives(copies: Copies, code: MachineCode): Promise<boolean> {
     if (this.#tried !== null && isSameCode(this.#tried.code, code)) return this.#tried.survives;

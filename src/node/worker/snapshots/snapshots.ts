@@ -160,7 +160,7 @@ export class Snapshots {
   /**
    * Rebuilds the state with new code from the scribes' snapshot and log, and calls `use` with this temporary copy.
    * Rejects with `NoCopy` if the rebuild fails, or if the copy differs from the live state.
-   * @param standIn The new code (`to`), and the old code (`from`) in whose place it applies the logged entries.
+   * @param standIn The code upgrade to test. The copy runs the new code wherever the log calls for the old code.
    */
   withReplayed<T>(standIn: StandIn, use: (copy: Shadow) => Promise<T>): Promise<T> {
     return this.#forDryRun((copies) => copies.withRebuilt(({ copy }) => use(copy), standIn));
@@ -245,8 +245,8 @@ export class Snapshots {
   }
 
   /**
-   * Runs `work` after all work that was queued before it. Only one copy may exist at a time, because each copy needs as
-   * much memory as the live state.
+   * Runs `work` after all earlier work has ended. This keeps two jobs from each holding a copy of the state at the same
+   * time. A copy needs as much memory as the live state.
    */
   #inTurn<T>(work: () => Promise<T>): Promise<T> {
     const turn = this.#turn.then(() => {

@@ -3,8 +3,8 @@
  * cannot be restored, the worker restarts and tries the next older snapshot. The last resort is to replay the log from
  * its first entry, if a scribe still has that entry.
  *
- * The first scribe to answer may be far behind and offer only an old snapshot. So when the state machine fails to
- * restore a snapshot, that failure is reported only after enough scribes have confirmed that no newer snapshot exists.
+ * The worker may also have missed a newer snapshot, because the first scribe to answer may be far behind. So if the
+ * state machine fails during a restore, the worker first asks the scribes whether a newer snapshot exists.
  */
 
 import { pause, systemClock } from '../../../base/clock.ts';

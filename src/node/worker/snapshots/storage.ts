@@ -40,9 +40,9 @@ export class SnapshotStorage {
       if (driver.applier.isDiscarded)
         throw new ScriptoriumError('SNAPSHOT_REFUSED', 'an operator has just skipped an entry; take a new snapshot');
       const { scribes, quorum } = storage.#members;
-      // The snapshot may refer to out-of-line values that exist only in the log. So tell the scribes to keep those
-      // values before they may drop the log. `lastOutOfLineEntry` is null if no value was committed since the snapshot
-      // from which this worker started. The scribes already keep the values from before that snapshot.
+      // Tell the scribes to keep the out-of-line values before `markVerified` lets the scribes drop the log. The new
+      // snapshot may refer to values that exist only in the log.
+      // Null means that this worker has seen no out-of-line value in the log. The scribes already keep older values.
       const { lastOutOfLineEntry } = driver.tally;
       if (lastOutOfLineEntry !== null)
         await withPeers(options.access, scribes, signal, (links) =>

@@ -132,12 +132,10 @@ export class SnapshotAttempt {
   }
 
   /**
-   * Returns the function for `ExpectedBehaviour.later`. That function gives a state hash that the live state has
-   * computed after the snapshot. The verification lets the restored state catch up to the index of that hash, and then
-   * compares the hashes of the two states.
+   * Creates `ExpectedBehaviour.later`, which gives a state hash of the live state from after the snapshot.
    *
-   * The hash is computed once, at the function's first call. To limit the catching up, a timer makes that call as soon
-   * as another FOLLOWING_BYTES of commands have been committed.
+   * The first call of `later` computes the hash. The restored state must catch up to the hash's index, so the call must
+   * not come too late. A timer therefore calls `later` when another FOLLOWING_BYTES of commands have been committed.
    */
   #later(): () => Promise<StateHash> {
     const { driver } = this.#copies.worker;

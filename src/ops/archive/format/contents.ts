@@ -37,8 +37,8 @@ export interface Segment {
   /** Consecutive batches. There is at least one. */
   readonly batches: readonly Batch[];
   /**
-   * The ids of all data blobs that these entries add to the state. The list may have other ids too. It repeats ids that
-   * an earlier segment already lists, because a reader may skip a segment where segments of different leaders overlap.
+   * A list of data blob ids. It includes at least every data blob that this segment's entries add to the state. Each
+   * segment needs a complete list of its own, because a reader may skip a segment that overlaps another.
    */
   readonly dataBlobs: readonly number[];
 }

@@ -148,7 +148,7 @@ export class Envelope {
   /**
    * Returns the content of one block, or null if its check fails.
    * @param block The block's number.
-   * @param first The stored bytes of the whole read. They begin with the nonce that all blocks of the read must have.
+   * @param first Stored bytes that begin with the first block being unwrapped. Only that block's nonce is used.
    */
   #open(bytes: Uint8Array, block: number, first: Uint8Array): Uint8Array | null {
     if (this.#secret === null) {

@@ -59,15 +59,14 @@ export const keyOf = (name: SegmentName | SnapshotName): string =>
 export const lastIn = (name: SegmentName | SnapshotName): number => ('index' in name ? name.index : name.lastIndex);
 
 /**
- * Reverses the order of numbers, for the keys of pointers: empty objects that help to find a snapshot. A store lists
- * keys only in ascending order, so the newest snapshot's pointer then comes first. A single request can thus find the
- * newest snapshot up to a given index or time.
+ * Maps a higher number to a lower one, so that the pointer to the newest snapshot has the lowest key. A store lists the
+ * lowest key first, so one request finds the newest snapshot up to a given index or time.
  */
 const reversed = (number: number): number => Number.MAX_SAFE_INTEGER - Math.max(0, Math.floor(number));
 
 /**
- * Returns the key of the pointer to a place from which a restore can start. That target is the snapshot at `index`. If
- * `index` is 0, it is the segment that holds entry 1. A pointer is written after its target, and deleted before it.
+ * Returns the key of the pointer to the snapshot at `index`. The pointer for index 0 refers to the start of the log
+ * instead. A pointer is written after its target, and deleted before its target.
  */
 export const startKey = (index: number): string => FOLDERS.byIndex + digits(reversed(index));
 

@@ -58,8 +58,8 @@ export function planRestore(listing: Restorable, until?: Until): RestorePlan | N
   if (isAtIndex()) return plan;
   const hole = holesOf(listing).find(({ firstIndex }) => firstIndex > last.index);
   if (hole !== undefined) return { kind: 'hole', hole, last };
-  // Accept a request for exactly the time of the last archived entry, because users are shown that time as the latest
-  // restorable one. The log may still have further entries with the same time, which are not archived yet.
+  // Users are shown the time of the last archived entry as the latest restorable time. So accept exactly that time,
+  // although further entries with the same time may not be archived yet.
   const isAtEnd = until === undefined || ('millis' in until && until.millis === last.millis);
   return isAtEnd ? plan : { kind: 'tooLate', last };
 }

@@ -43,9 +43,8 @@ export interface Hole {
 export const endOf = ({ lastIndex, lastMillis }: SegmentName): Point => ({ index: lastIndex, millis: lastMillis });
 
 /**
- * Returns a generator function. Given `index`, it yields the fewest segments that hold the entries after `index`, up to
- * the first missing entry. All its calls share one pass over the sorted segments. So each call's `index` must be higher
- * than the last entry of the segments that were yielded before.
+ * Returns a function that yields the fewest segments with the entries after `index`, up to the first missing entry.
+ * Each call continues where the previous call stopped. So `index` must lie beyond all segments yielded so far.
  */
 function coverer(segments: readonly SegmentName[]): (index: number) => Generator<SegmentName, void> {
   const sorted = segments.toSorted((one, other) => one.firstIndex - other.firstIndex);

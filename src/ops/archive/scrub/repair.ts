@@ -44,8 +44,8 @@ export class ArchiveRepair {
   /**
    * Rewrites a data blob. A scribe that missed the end of a data blob does not know that its copy is incomplete, so the
    * length must be checked.
-   * @param bytes The minimum size that the state needs. A shorter copy is refused. Without `bytes`, the read succeeds
-   * only if enough scribes still have the data blob that one of their copies is certain to be complete.
+   * @param bytes The minimum size that the state needs. A shorter copy is refused. Without `bytes`, enough scribes must
+   * still have the data blob to guarantee one complete copy.
    */
   async dataBlob(id: number, bytes?: number): Promise<void> {
     const parts = await (await this.#scribes.dataBlobReader())(id, bytes === undefined);

@@ -34,8 +34,9 @@ const MAX_FAULTS = 10_000;
  */
 const MAX_READS = 5;
 /**
- * `#isCovered` reads at least this many segment names before it gives up, even if they lie beyond the range that it
- * checks. Names are sorted by last index. So for the range 10–20, the covering segment 1–100 is listed after 21–30.
+ * Limits the search for segments that cover a range of entries. After this many segment names, the search stops at the
+ * next segment that begins after the range. Stopping at the very first such segment could miss a long segment, because
+ * names are sorted by last index: 1–100 is listed after 21–30.
  */
 const MAX_NAMES = 1000;
 
@@ -57,7 +58,7 @@ export const AT_ONCE: Effort = { spend: async () => {}, retry: (work) => work() 
 interface Item<Content> {
   readonly kind: 'log' | 'snapshot' | 'dataBlob' | 'bundle';
   readonly key: string;
-  /** A restore that starts from a snapshot after this index does not need the item. */
+  /** The item is needed only by restores that start at or before this index. */
   readonly neededAt: Index;
   /** The id of the data blob, if the item is a data blob. */
   readonly dataBlob?: number;

@@ -36,7 +36,7 @@ const BUDGET = { bytesPerMilli: (512 * KIBIBYTE) / 1000, minBytes: 256 * KIBIBYT
  * last repair, new fault or election. Faults tend to come in groups, so scrubbing is most frequent just after a fault.
  */
 const REST = { share: 0.1, minMillis: 5000, maxMillis: 6 * 3_600_000 };
-/** Polling intervals. `tiering` applies to the scribes' disk space while tiering is in use, and `other` to the rest. */
+/** The pauses between polls. `tiering` is for `#moveDataBlobs` while tiering is in use. `other` is the default. */
 const POLL_MILLIS = { tiering: 250, other: 5000 };
 /** The minimum time between two snapshots that are requested because of faults. Snapshots are expensive. */
 const ORDER_MILLIS = 30_000;
@@ -64,9 +64,8 @@ export class ArchiveMaintenance {
   /** The live data blobs that the archive should have, by id, each with its size in bytes if known. */
   #archived = new Map<number, number | undefined>();
   /**
-   * The live data blobs that were complete when the commit index was `index`. They are added to `#archived` once the
-   * archive has the log up to `index`. By then the archive should have them all, because a data blob is uploaded before
-   * the entries that need it.
+   * Data blobs that wait to be added to `#archived` until the log is archived up to `index`. A data blob is uploaded
+   * before the entries that need it, so all of `ids` should be in the archive by then.
    */
   #awaited: { readonly index: Index; readonly ids: ReadonlySet<number> } | null = null;
   /** The ids of the live data blobs of which neither the archive nor any scribe has a good copy. */
@@ -161,11 +160,11 @@ export class ArchiveMaintenance {
   }
 
   /**
-   * Uploads the lost archive segment `key` again, and nothing else. This is tried only if the preceding segment still
-   * exists. Resolves with whether the lost segment is back.
+   * Tries to repair only the lost archive segment `key`. Resolves with true if the segment is back. The repair is tried
+   * only if the preceding segment still exists.
    *
-   * If it is not, the caller falls back on uploading all entries from the lost segment on. That fallback is worse: it
-   * leaves a gap if the scribes have since deleted data blobs that those entries need.
+   * If the repair fails, the caller must also upload all later entries again. That upload leaves a gap if the scribes
+   * have deleted data blobs that those entries need.
    */
   async repairAlone(key: string): Promise<boolean> {
     const { archive, signal } = this.#parts;

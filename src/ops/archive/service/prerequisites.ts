@@ -103,7 +103,7 @@ export class Prerequisites {
    * Fetches a catalog, and updates the table with the data blobs that were committed up to `index`. Calls run one at a
    * time.
    *
-   * @param upgradedAt Any entry such that no code upgrade lies between it and `index`. The worker first waits until it
+   * @param upgradedAt An entry after which the code stays the same through `index`. The worker first waits until it
    *   has applied this entry, because the catalog must come from the code that is in force at `index`.
    */
   #learn(upgradedAt: Index, index: Index): Promise<void> {
@@ -114,10 +114,9 @@ export class Prerequisites {
       const table = this.#table;
       const known = table.through;
       if (!table.hasUnnoted(catalog)) return table.learn(catalog, []);
-      // A data blob that has already died is missing from the catalog, but an earlier entry may still need it. So ask
-      // the scribes which data blobs they hold. Scribes delete dead data blobs, each according to its own catalog
-      // (`deleted`). The callback returns true if that catalog cannot have let a scribe delete one that is still needed
-      // for the archive.
+      // Ask the scribes which data blobs they hold. The catalog omits dead data blobs, but an earlier entry may still
+      // need one. The callback checks that a scribe has kept all that the archive needs: `deleted` is the catalog that
+      // the scribe uses to delete dead data blobs. If too few scribes pass the check, the call rejects.
       const found = await scribes.dataBlobIds((deleted) => deleted.index <= since() || !table.hasUnnoted(deleted));
       this.#table.learn(catalog, [...found, ...catalog.live, ...(known === 0 ? this.#dataBlobs : [])]);
     };
@@ -187,8 +186,8 @@ export class DataBlobTable {
   #open: readonly number[] = [];
 
   /**
-   * The highest id that the catalogs so far have covered. Each committed data blob up to this id is in the table,
-   * unless it was open in the latest catalog, or was already dead when the table was created.
+   * The id up to which the table is complete. Each committed data blob up to this id is in the table, unless it was
+   * open in the latest catalog, or was already dead when the table was created.
    */
   get through(): number {
     return this.#through;

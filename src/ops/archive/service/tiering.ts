@@ -137,9 +137,9 @@ export class TieringRound {
     const { worker, scribes } = this.#parts;
     if (!worker.configuration().archive?.tiering || this.#catalog.sizes === undefined) return;
     const isWarm = (id: number): boolean => id > this.#coldThrough;
-    // The cold mark must stay below `end`, the first data blob that must not become cold. There are two such kinds:
-    // - a warm data blob that is `open`, which means that the state does not need it yet, but later commands may;
-    // - a live data blob that is not archived.
+    // Only data blobs with an id below `end` may become cold. `end` is the lower of these two ids:
+    // - the first warm data blob that is not live yet, but that later commands may refer to (`open` in the catalog);
+    // - the first live data blob that is not archived.
     const end = Math.min(
       ...this.#catalog.open.filter(isWarm),
       this.#live.find((id) => !this.#archived.has(id)) ?? Infinity,

@@ -83,7 +83,7 @@ export class Uploader {
   #index: Index | null = null;
   #snapshotIndex: Index = 0;
   #snapshotParts = 0;
-  /** An index after which the scribes have dropped data that is not archived yet; -1 if no such loss is known. */
+  /** The last archived index, recorded when the scribes turn out to have dropped later data. Otherwise -1. */
   #lostAfter: Index = -1;
   /** Timestamp of the oldest entry that is known not to be archived. */
   #oldestMillis: number | null = null;
@@ -92,7 +92,7 @@ export class Uploader {
   #orderAt = 0;
   /** Timestamp of the last archived entry. */
   #lastMillis = 0;
-  /** The start of the wait for the next snapshot (see `#snapshotIfDue`). Normally the newest snapshot's timestamp. */
+  /** Time of the last archived or requested snapshot. If there is none, the time of the archive's first entries. */
   #snapshotMillis: number | null = null;
   #pruneAt = systemClock.now() + PRUNE_MILLIS.first;
   #onAdvance: () => void = () => {};

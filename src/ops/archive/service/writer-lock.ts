@@ -82,8 +82,8 @@ export class WriterLock {
   #confirming: Promise<void> | null = null;
   #scanAt = 0;
   /**
-   * The log indexes at which the next two scans begin. A scan begins where the scan before last ended, so each range is
-   * scanned twice. The reason is that a rival may write objects at indexes that this leader has already passed.
+   * Each range of the log is scanned twice, because a rival may add objects to a range after its first scan.
+   * The first index is where the next scan begins. The second index is where the following scan begins.
    */
   #scanFrom: [Index, Index] = [0, 0];
   /** The objects in the scanned range that this leader has written or compared. Maps each key to its last log index. */

@@ -14,8 +14,8 @@ import { type ByteRange, type Store, type StoredObject, type StoreOptions, UNFIN
 
 const NAMES_PER_READ = 256;
 /**
- * A listing calls `stat` on its files in groups of this size, and each group has one deadline. Each `stat` takes a turn
- * of the event loop. So on a busy worker, a larger group would miss its deadline and delay other requests to the store.
+ * How many files a listing passes to `stat` under one deadline. The number is small so that a busy worker can meet the
+ * deadline: each `stat` takes a turn of the event loop.
  */
 const PAGE_KEYS = 16;
 /**

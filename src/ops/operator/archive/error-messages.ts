@@ -16,8 +16,8 @@ export const describeHole = ({ firstIndex, lastIndex }: Hole): string =>
   `the archive has a hole: entries ${firstIndex} to ${lastIndex} are missing`;
 
 /**
- * Describes a hole in a report that also lists damaged or missing objects. In such a report, the hole's entries may
- * exist, but be unusable because they need one of those objects, such as a data blob.
+ * Like `describeHole`, but for use after a list of damaged or missing objects. The hole's entries may then exist, but
+ * depend on a listed object.
  */
 export const describeUnusable = (hole: Hole): string => `${describeHole(hole)}, or need an object named above`;
 

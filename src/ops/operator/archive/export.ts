@@ -134,10 +134,11 @@ async function chooseSnapshot(
 /**
  * Reads a data blob from the scribes or from the cluster's archive, and falls back to the other source if that is safe.
  *
- * A cold data blob, which has a verified copy in the archive, is read from the archive first, because scribes may
- * delete their copies. Only a quorum of scribes is sure to have stored the whole blob. Any other scribe may lack the
- * last bytes without knowing it. So the scribes are a safe fallback only if they have enough copies that one must be on
- * a scribe of that quorum. With 3 scribes and a quorum of 2, that takes 2 copies.
+ * A cold data blob is read from the archive first, because scribes may delete their copies. The scribes are a safe
+ * fallback only if enough of them have a copy:
+ * 1. A scribe's copy may lack the last bytes. Only a quorum of scribes is sure to have stored the whole blob.
+ * 2. The read takes the blob's size from the largest copy, so at least one copy must come from that quorum.
+ * 3. So the copies must outnumber the scribes outside the quorum. With 3 scribes and a quorum of 2, 2 copies suffice.
  *
  * A data blob that is not cold is read from the scribes first. The archive is a safe fallback only if this cluster's
  * leader holds the archive's writer lock. Otherwise a clone of this cluster may be writing to the archive, and may have

@@ -150,8 +150,8 @@ async function lateSkips(
   signal?: AbortSignal,
 ): Promise<Index[]> {
   const end = snapshots.find((name) => name.index >= index)?.index ?? Number.POSITIVE_INFINITY;
-  // Also read the archive segment just after that snapshot. A worker can obey a skip entry before it has applied the
-  // log that far, so the snapshot may lie between the poison entry and its skip entry.
+  // The `+ 1` includes the archive segment just after the snapshot. A skip entry can lie in that segment, because
+  // workers can obey a skip entry before they reach it in the log.
   const names = coverAfter(segments, index).filter(({ firstIndex }) => firstIndex <= end + 1);
   const skipped = new Set<Index>();
   let done = 0;
@@ -165,11 +165,11 @@ async function lateSkips(
 }
 
 /**
- * Returns points near the end of the old archive. The new cluster's index jump must lead beyond all of them.
+ * Returns the index and time of entries at or near the end of the old archive. The caller computes an index jump from
+ * each of these entries, and uses the jump that reaches furthest.
  *
- * The newest snapshot is usually near enough: a jump from there is at least MIN_JUMP long, and so passes the entries
- * that follow the snapshot. The exception is an index jump that the old cluster made after that snapshot. To find one,
- * this function lists the archive segments that end at least MIN_JUMP after the snapshot.
+ * The exact end is not needed, because every jump skips at least MIN_JUMP indexes. So the newest snapshot can stand in
+ * for the end, unless the archive continues for MIN_JUMP indexes after that snapshot.
  */
 async function endsOf(
   archive: Archive,
@@ -325,16 +325,15 @@ class RestoreAttempt {
   /**
    * In a cold restore, adds a batch's out-of-line value to the data blob that is being rebuilt for the new archive.
    *
-   * The old archive may have the newest out-of-line values only in its log, and not yet in a data blob. Copying the log
-   * does not preserve these values. A cold restore marks all restored data blobs as cold, and the new scribes ignore
-   * values that belong to a cold data blob.
+   * The new archive needs these values, because the new scribes will ignore them: a cold restore marks every restored
+   * data blob as cold. Copying the old archive's data blobs is not enough, because the newest values may be only in the
+   * log.
    */
   async #gatherOutOfLineValue({ kind, place, bytes }: Batch): Promise<void> {
     if (kind !== 'outOfLineValue' || place === undefined || place.length === 0) return;
     if (place.dataBlob !== this.#open?.id) await this.#putOpenDataBlob();
-    // The copied log may begin in the middle of this data blob, so put zeros in place of the earlier values. The zeros
-    // are never read. If the snapshot needs those values, the whole data blob was already copied from the old archive,
-    // and `#putOpenDataBlob` discards the rebuilt blob.
+    // The restored log may lack the first values of this data blob. Pad with zeros, so that later values keep their
+    // offsets. If the missing values are needed, `#putOpenDataBlob` discards the padded blob.
     this.#open ??= { id: place.dataBlob, parts: [Buffer.alloc(place.offset)] };
     this.#open.parts.push(Buffer.from(bytes.subarray(STUB_BYTES, STUB_BYTES + place.length)));
   }

@@ -128,8 +128,7 @@ export class Route {
     if (first === undefined) return batches;
     if (first.firstIndex !== last.index + 1 || first.term < last.term)
       return new ScriptoriumError('CORRUPT', `the batch at ${first.firstIndex} does not follow entry ${last.index}`);
-    // A data blob's id is the index of the entry that opened it. So these batches need no data blob with an id above
-    // their last index.
+    // Skip the data blobs that were created after these batches. A data blob's id is the log index of its creation.
     const end = lastIndex(batches.at(-1)!);
     return (await takeDataBlobs?.(segment.dataBlobs.filter((id) => id <= end))) ?? batches;
   }

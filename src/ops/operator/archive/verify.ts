@@ -131,9 +131,8 @@ class ArchiveCheck {
   async segment(name: SegmentName): Promise<undefined> {
     this.#hasFirstEntry ||= name.firstIndex === 1;
     const { batches, dataBlobs } = await this.#archive.getSegment(name);
-    // A segment may have entries from both before and after the oldest snapshot. Retention keeps such a segment, but
-    // deletes the data blobs that were already dead at that snapshot. Their absence is not a fault, unless the archive
-    // still has entry 1: a restore can then start before that snapshot, and needs them.
+    // Skip the data blobs that were already dead at the oldest snapshot, because retention may have deleted them.
+    // But if the archive still has entry 1, skip nothing: a restore from entry 1 needs those data blobs too.
     const isDead = this.#oldest === null || this.#hasFirstEntry ? () => false : deadBy(this.#oldest);
     for (const id of dataBlobs) if (!isDead(id)) await this.#dataBlob(id);
     for (const { codeUpgrade } of batches) await this.#bundle(codeUpgrade?.to);

@@ -206,8 +206,8 @@ class Feed {
       if (beginning === null) return;
       this.#peers.keepOnly([]);
       const { reader, replacement } = beginning;
-      // `onSnapshot` replaces the caller's data, so the caller then needs every command after the snapshot. If the
-      // snapshot is old, the feed therefore yields some commands a second time.
+      // After `onSnapshot`, continue right after the snapshot, even if some commands are then yielded again. The caller
+      // needs those commands again, because the snapshot replaces the caller's data.
       this.#from = Math.max(replacement === null ? (this.#from ?? 0) : 0, reader.last.index + 1);
       if (replacement !== null) {
         this.#knownIndex = 0;
@@ -331,9 +331,8 @@ class Feed {
     if (logStart.index === 0) return { reader, replacement: null };
     const scribes = answers.map(({ address }) => address);
     const snapshots = (await listSnapshots(this.#access, scribes, signal)).map(({ snapshot }) => snapshot);
-    // `earliest` is the index after which every entry is still in some scribe's log. `furthest` is the scribe that is
-    // furthest ahead. A scribe whose committed entries end before that scribe's log begins would leave a gap, and so
-    // does not count.
+    // Find how far back the scribes' logs reach without a gap. Ignore a scribe whose committed entries end before
+    // `logStart`, because the entries in between may be missing.
     const current = answers.filter(({ status }) => status.commitIndex >= logStart.index);
     const earliest = Math.min(...current.map(({ status }) => status.logStart.index));
     // Find the newest snapshot that lies before the wanted commands, but not before `earliest`.

@@ -54,8 +54,8 @@ const POLL_MILLIS = 50;
 const OUTCOME_UNKNOWN: ReadonlySet<ErrorCode> = new Set(['LEADERSHIP_LOST', 'CONNECTION_LOST', 'UNREACHABLE']);
 
 /**
- * Finds the leader, retrying for up to `timeoutMillis`. Then rejects with NO_LEADER, or with UNREACHABLE if no server
- * answers. If the servers or the leader refuse the caller, rejects with their error.
+ * Finds the leader. If no leader is found within `timeoutMillis`, rejects with NO_LEADER, or with UNREACHABLE if no
+ * server answers. If the servers or the leader refuse the caller, rejects with their error.
  */
 export async function findLeader(contacts: Contacts, timeoutMillis = TIMEOUT_MILLIS): Promise<Leader> {
   const { scribes, workers } = contacts;

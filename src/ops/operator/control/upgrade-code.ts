@@ -82,11 +82,12 @@ export async function upgradeCode(contacts: Contacts, code: OfferedCode, replays
 }
 
 /**
- * Like `upgradeCode`, but for a rollback, whose code the usual dry run would refuse. In place of that dry run, the
- * leader runs the query `condition` with `code` on the latest state. It orders the upgrade unless the query throws.
- *
- * Before that, the other workers do a dry run, only to check that they can load the code. A worker that cannot load it
- * would stop at the code upgrade.
+ * Upgrades the cluster to `code` for a rollback. `upgradeCode` is not suitable, because it refuses a rollback that
+ * affects any calls. The steps are:
+ * 1. The other workers do a dry run, only to check that they can load `code`. A worker that cannot load `code` would
+ *    stop at the code upgrade.
+ * 2. The leader uses `code` to run the query `condition` on a copy of the latest state.
+ * 3. Unless the query throws, the leader orders the code upgrade.
  */
 export async function upgradeCodeIf(contacts: Contacts, code: OfferedCode, condition: Uint8Array): Promise<Snapshot> {
   const leader = await findLeader(contacts);
@@ -99,9 +100,8 @@ export async function upgradeCodeIf(contacts: Contacts, code: OfferedCode, condi
  * Orders a code upgrade that replays the log, and waits until the new code runs. The order restarts every worker, so
  * the leader's reply is usually lost. The function then polls the leader's status.
  *
- * The timeout of the polling depends on how long a replay of the log takes. The request's duration is an estimate of
- * that, because the leader replays the log as a dry run before it gives the order. The timeout is twice that duration,
- * plus RESTART_MILLIS.
+ * The polling must allow time for the workers to replay the log. The leader replays the log as a dry run during `ask`,
+ * so `ask` takes about as long as one replay. The timeout is twice the duration of `ask`, plus RESTART_MILLIS.
  */
 async function replay(address: string, contacts: Contacts, code: OfferedCode): Promise<void> {
   const start = systemClock.now();
@@ -128,7 +128,7 @@ async function snapshotOf(code: OfferedCode, contacts: Contacts, heartbeatMillis
     } catch (error) {
       reason = error instanceof Error ? error.message : String(error);
     }
-    await pause(heartbeatMillis); // scribes learn of the last commit from the next heartbeat
+    await pause(heartbeatMillis); // lets the next heartbeat tell the scribes that the code upgrade is committed
   }
   const message = `${code.file} is now running, but no new snapshot was stored: ${reason}; run \`snapshot take\``;
   throw new ScriptoriumError('SNAPSHOT_REFUSED', message, { outcome: 'executed' });

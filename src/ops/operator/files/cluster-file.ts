@@ -228,8 +228,8 @@ export function memberOf({ scribes }: ClusterFile, scribeId: ScribeId): ScribeMe
 }
 
 /**
- * Returns the last entry that a new cluster's log has before its first leader is elected. After a restore, that entry's
- * index is far beyond all indexes of the old cluster, because state machines may rely on an index never being reused.
+ * Returns the index and term at which a new cluster's log stands before the first election. After a restore, the index
+ * is far beyond all indexes of the old cluster, because state machines may rely on an index never being reused.
  */
 export const firstEntry = ({ restored }: ClusterFile): EntryId =>
   restored === undefined ? { index: 1, term: FIRST_TERM } : { index: restored.firstIndex, term: restored.id.term + 1 };
@@ -238,8 +238,8 @@ export const firstMembers = ({ scribes, quorums }: ClusterFile): Configuration =
   quorums === undefined ? { scribes } : { scribes, quorums };
 
 /**
- * Returns the first log entry, which holds the initial configuration. Its timestamp is 0, because timestamps in the log
- * never decrease: a time from a clock that runs ahead would be passed on to later entries.
+ * Returns the first log entry, which holds the initial configuration. The timestamp is 0 because this machine's clock
+ * may run ahead. Timestamps in the log never decrease, so later entries would inherit the wrong time.
  */
 const genesis = (file: ClusterFile): Batch =>
   encodeConfigurationBatch({ term: FIRST_TERM, firstIndex: 1, timestampMillis: 0 }, firstMembers(file));

@@ -56,8 +56,8 @@ export function checkHealth(facts: ClusterFacts): readonly Alarm[] {
 }
 
 /**
- * Returns the worst severity among the alarms, or `good` if there are none. A rolling restart stops the next server if
- * the result is not `bad`. So the result must be `bad` whenever a member does not count towards the quorum.
+ * Returns the worst severity among the alarms, or `good` if there are none. Only the result `bad` keeps a rolling
+ * restart from going on. So the result must be `bad` whenever a member does not count towards the quorum.
  */
 export function healthOf(alarms: readonly Alarm[]): Health {
   if (alarms.some(({ severity }) => severity === 'bad')) return 'bad';

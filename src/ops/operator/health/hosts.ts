@@ -6,10 +6,7 @@ import type { HostStatus } from '../../../net/status/process-status.ts';
 import { type ClusterFacts, serversIn, titleOf } from './facts.ts';
 import { alarm } from './kinds.ts';
 
-/**
- * A clock that is off by this much is reported, since keys then expire noticeably early or late. Synchronized clocks
- * differ by about 10 ms.
- */
+/** A clock that is off by this much is reported. For comparison, synchronized clocks differ by about 10 ms. */
 const WRONG_MILLIS = 1000;
 /** A server whose limit on file descriptors is below this is reported, as it accepts only a few hundred clients. */
 const FEW_DESCRIPTORS = 1024;

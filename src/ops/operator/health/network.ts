@@ -35,8 +35,8 @@ const HERE = 'this command';
 /**
  * Matches the errors that a request gets if the server hangs or has lost its network.
  *
- * Normally, if a server does not answer but other servers have links to it, `alarmForSilent` concludes that it runs at
- * another address. It does not conclude this after these errors, because links to a hung server stay open for seconds.
+ * Servers keep their links to a hung server open for seconds. So after such an error, an open link does not prove that
+ * the silent server runs at another address.
  */
 const IS_SILENT = /in time|timed out|ETIMEDOUT|hang up/;
 

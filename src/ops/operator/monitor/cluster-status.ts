@@ -129,9 +129,9 @@ export class ClusterWatch {
       if (!('why' in answer)) answers.set(this.#onSharedPorts.has(answer) ? workerAt(address) : address, answer);
     const configuration = newestKnown(answers);
     const scribes = configuration === null ? listed : membersOf(configuration).map(({ address }) => address);
-    // Record the failures of the workers that the caller named, except at an address that is also a scribe's:
-    // - The node at that address may simply run no worker.
-    // - `ask` skips addresses that are already in `answers`, so the scribe would never be asked.
+    // Record which of the caller's workers have failed to answer. Skip a scribe's address, for two reasons:
+    // 1. A node may run a scribe without a worker.
+    // 2. Recording a failure for that address would stop `ask` from querying the scribe.
     for (const { address, answer } of replies)
       if ('why' in answer && !scribes.includes(address) && !answers.has(address)) answers.set(address, answer);
     // Scribes and workers report the workers that are connected to them. Query those workers, and then any further

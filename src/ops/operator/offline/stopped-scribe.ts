@@ -79,21 +79,19 @@ export class StoppedScribe {
   }
 
   /**
-   * Returns this scribe's data blobs. An out-of-line value reaches the log before it is added to its data blob, so this
-   * method first adds the values that are in the log. It skips an entry that may not survive the recovery. An entry is
-   * known to survive if it is committed, or if it is in the history of one of `kept`. The history of an entry is the
-   * log of the leader that wrote the entry, up to that entry.
-   * @param through The index of the last entry whose value may be added.
-   * @param kept The index and term of some entries that the recovery is known to keep.
+   * Returns this scribe's data blobs, including the out-of-line values that are still only in the log. A value from the
+   * log is included only if its entry is known to survive the recovery.
+   * @param through The index of the last entry whose value may be included.
+   * @param kept Some entries that are known to survive the recovery.
    */
   async dataBlobs(through: number, kept: readonly EntryId[]): Promise<BlobFiles> {
     const { files } = this.#objects;
     const entries = new JournalStore(this.#opened.journal, CLUSTER_SUBLOG);
     const own = entries.state();
     const known = [own.commitHint, ...this.snapshots.map(({ snapshot }) => snapshot.id), ...kept];
-    // Returns an index up to which this log equals the history of the given entry, or 0 if none is known. It looks for
-    // this log's last entry that has the same term and is not after `index`. One leader writes all entries of a term,
-    // so the entry that is found belongs to the history, and so does everything before it.
+    // Given a surviving entry, returns an index up to which this log survives too, or 0 if none is known.
+    // 1. One leader writes all entries of a term. So if an entry survives, the earlier entries of its term survive too.
+    // 2. If this log holds a surviving entry, all earlier entries of this log survive too.
     const lastShared = ({ index, term }: EntryId): number => {
       const next = own.termRuns.find((run) => run.term > term)?.firstIndex ?? own.tail.index + 1;
       const shared = { index: Math.min(index, next - 1), term };

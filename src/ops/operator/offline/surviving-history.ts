@@ -40,7 +40,7 @@ export class SurvivingHistory {
   readonly #logs: readonly SurvivingLog[];
   /** For each term in the history so far, the index of its last entry. */
   readonly #termEnds = new Map<number, Index>();
-  /** The data blobs whose first out-of-line value is in the history so far. Their other values follow in the log. */
+  /** The ids of the data blobs that a scribe can rebuild from the out-of-line values in the history. */
   readonly #loggedDataBlobs = new Set<number>();
 
   /**

@@ -114,8 +114,8 @@ export interface PlanOptions {
 
 export interface RecoverOptions extends Omit<PlanOptions, 'archiveUrl'> {
   /**
-   * The new cluster's own archive, which uses the same encryption key as the old archive. With tiering, it also takes
-   * the old cluster's cold data blobs if the data blobs would fill too much of the new disk.
+   * The new cluster's own archive, which uses the same encryption key as the old archive. If tiering is on and the new
+   * disk is short of space, the old cluster's cold data blobs are copied to this archive.
    */
   readonly own?: ArchiveSetting | undefined;
   /** If true, nothing expires and no timer fires until an operator releases the new cluster. */

@@ -4,8 +4,8 @@
  *
  * To find the highest rate, the plan runs one load after another, each at a fixed rate. Such a load is called a trial.
  *
- * A load lasts `length * trial` seconds. The variable `trial` is a base duration, which is derived from the duration of
- * the whole plan. `length` is a factor that depends on the load.
+ * The plan derives a base duration from its total duration. Each load lasts the base duration times a factor. The code
+ * calls the base duration `trial`, and the factor `length`.
  */
 import { pause } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';

@@ -40,9 +40,8 @@ const levelOf = (rate: number): number => Math.round(LEVELS_PER_DECADE * Math.lo
 /** The distance between the first two confirmations, in levels. */
 const STRIDE = 4;
 /**
- * The search runs at least `min` confirmations. It ends when a miss confirms that the best pass, the one at the highest
- * level, is the limit. The miss must be at that level or above. Until `max` confirmations have run, the miss must also
- * come later than the best pass, and be at most STRIDE levels above it.
+ * The search runs at least `min` confirmations. After `max` confirmations, the search uses a looser rule for when to
+ * stop (see `isBracketed`).
  */
 const CONFIRMATIONS = { min: 6, max: 12 };
 /** The duration of a confirmation, as a multiple of the base duration. */
@@ -66,14 +65,15 @@ const keeps = (step: BenchReport, micros: number, percentile: 'p50' | 'p99' = 'p
 /**
  * Returns the range of rates in which a repeated search would probably end.
  *
- * The lower bound is the highest rate with a clear pass, but is always below the level `floor`. A narrow pass does not
- * count, because a single stall can decide a p99. A pass is clear if its p99 is at most halfway from the best p99 of
- * the passing trials to the goal. With a best p99 of 2 ms and a goal of 10 ms, that means at most 6 ms.
+ * The lower bound is the highest rate that passed with a margin, because a narrow pass may be luck. To count, a trial's
+ * p99 must be at most halfway from the best p99 to the goal. With a best p99 of 2 ms and a goal of 10 ms, that means at
+ * most 6 ms.
  *
  * The upper bound lies just above the highest rate at which the median latency met the goal. Beyond that rate the
  * system is overloaded.
  *
- * @param floor The lowest level at which a confirmation missed, or the level of the result if that is lower.
+ * @param floor The lowest level at which a confirmation missed, or the level of the result if that is lower. The range
+ * always starts below this level.
  */
 function rangeOfTrials(trials: readonly Trial[], floor: number, p99Micros: number): [low: number, high: number] {
   const levels = (where: (trial: Trial) => boolean): number[] => trials.filter(where).map(({ level }) => level);

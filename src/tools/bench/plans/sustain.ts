@@ -56,8 +56,7 @@ export const sustain =
       const parts = [...new Set(during.map(({ part }) => part))].filter((part) => !isKeptUp(part));
       const limits = hardware === null ? [] : parts.map((it) => limitOf(it, hardware));
       const limit = limits.length > 0 ? commonLimit(limits) : null;
-      // An answer refers to one part of the load, by that part's start `time`, and the report shows how busy the
-      // threads were in that part. Choose the part that gave the bottleneck (`limit`), so that the two fit together.
+      // `time` selects the part whose thread usage the report shows. Prefer the part in which the bottleneck was found.
       const { time } = parts.find((_, at) => limits[at] === limit) ?? during[during.length >> 1]?.part ?? run.steps[0]!;
       const answer = (what: string, unit: Answer['unit'], value: number, all: readonly number[]) => {
         const name = `${what} ${when}: ${settingOf(step)}`;

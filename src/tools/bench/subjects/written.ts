@@ -15,8 +15,8 @@ export class Written {
   }
 
   /**
-   * Registers a new load, whose commands the function `command` creates. Returns a callback, to be invoked for each
-   * acknowledgement that this load receives.
+   * Registers a new load. Call the returned function for each acknowledgement that the load receives.
+   * @param command - Creates the load's commands.
    */
   begin(command: Workload): (firstIndex: number, firstSequence: number, count: number) => void {
     const base = this.#loads.length * LOAD_SEQUENCES;

@@ -24,9 +24,9 @@ export async function runCopy(cluster: Cluster): Promise<void> {
   const { id } = copy.workers[0]!;
   try {
     await copyDisks(cluster, copy);
-    // Start the copy only after the original has archived an entry that the copy lacks. Until then, the copy would look
-    // like the original moved to other machines, and would be right to take over the archive. The wait can be long:
-    // `copyDisks` may have cost the original its leader by pausing scribes, and may have stalled the archive's disk.
+    // Wait until the original has archived an entry that the copy lacks. Without such an entry, the copy cannot tell
+    // that it is a copy, and may rightly take over the archive. The wait can be long, because `copyDisks` can cause an
+    // election and stall the archive's disk.
     await archivedThrough(cluster, (await leaderStatus(cluster)).tailIndex + 1);
     await copy.startAll();
     await until('the copy to keep out of the archive', async () =>
@@ -65,7 +65,7 @@ async function layOut(cluster: Cluster, directory: string): Promise<LocalCluster
   );
 }
 
-/** Copies the servers' directories. The copied scribes are paused meanwhile, to imitate a snapshot of their volumes. */
+/** Copies the servers' directories. To imitate a volume snapshot, pauses each original scribe that is being copied. */
 async function copyDisks(cluster: Cluster, copy: LocalCluster): Promise<void> {
   const { id: worker } = copy.workers[0]!;
   await cp(cluster.clusterFile, clusterFileIn(copy.directory));

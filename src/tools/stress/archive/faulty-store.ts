@@ -72,7 +72,7 @@ export class FaultyStore {
   /**
    * Applies `fault` to some objects, and resolves with a description of the damage, for the report:
    * - Permanently, to one recent archive segment and to one object of the newest snapshot.
-   * - Temporarily, to some data blobs, because the archive may hold the only copy of a cold data blob.
+   * - Temporarily, to some data blobs. Permanent damage could destroy the only copy of a cold data blob.
    * @param during Runs while the data blobs are damaged. Must resolve with its own duration, as text.
    */
   async damage(clusterId: string, fault: StoreFault, random: Random, during: () => Promise<string>): Promise<string> {

@@ -49,7 +49,7 @@ export async function checkRestore(
   }
   const storage = logsStats(before)?.storage;
   return {
-    'archive: objects harmed for good': damaged, // stored reports have this key, so it keeps its spelling
+    'archive: objects harmed for good': damaged, // do not rename this key: stored reports use it
     'archive: repaired by the leader': repaired,
     'archive: repaired by `archive verify`': store.counts.repaired - repaired,
     ...(storage && { 'archive: bytes of cold records in the end': storage.coldBytes ?? 0 }),

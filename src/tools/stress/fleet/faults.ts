@@ -166,8 +166,8 @@ const DELAYED = 'delayed';
 /**
  * Returns a fault that slows these flows down as they leave the host. Other traffic is not slowed.
  *
- * The fault cannot destroy a qdisc that the host's owner has configured, because `tc qdisc add` fails on a device with
- * such a root qdisc. On a device with the kernel's default, deleting our qdisc brings the default back.
+ * The host's own network settings are safe. If a device has a custom root qdisc, `tc qdisc add` fails and changes
+ * nothing. Otherwise, Linux restores the default qdisc when the undo script deletes ours.
  */
 function slowDown(
   { host, sudo, devices }: Inventory,
@@ -270,9 +270,9 @@ const freeze = ({ host, sudo, mountPoint }: Inventory): FaultInjection => ({
 /**
  * Returns a fault in which a background loop blocks writes for `millis`, again and again.
  *
- * No stall may overlap with the undo script, or begin after it. The undo script (arming.ts) locks its own file while it
- * runs, and deletes that file at the end. The loop gets the file's path as `$0`. It holds the same lock during each
- * stall, and ends when the file is gone.
+ * No stall may happen once the undo script has begun its work. Two things ensure this (see arming.ts):
+ * 1. The loop and the undo script take turns. Both lock the file that contains the undo script (`$0` in the loop).
+ * 2. The undo script finally deletes itself, and the loop ends when `$0` is gone.
  */
 function stall(inventory: Inventory, millis: number): FaultInjection {
   const { host, apply, undo } = freeze(inventory);

@@ -9,8 +9,8 @@
  *
  * With n unknown operations, a naive search would visit 2^n configurations. But an unused unknown operation remains
  * available later, so a configuration that has used fewer of them is never worse off. That allows three shortcuts:
- *   - A configuration is skipped if the search has already visited one that differs only in having used a subset of
- *     this configuration's unknown operations.
+ *   - The search may return to the same placed answered operations and the same value. It then backtracks if it has
+ *     used all the unknown operations that an earlier visit used.
  *   - Among unknown operations with the same action, only the earliest unused one is tried.
  *   - An unknown operation is not used if it changes nothing, or if the next operation overwrites the value without
  *     reading it.

@@ -89,9 +89,8 @@ export class StreamChecker {
   }
 
   /**
-   * Returns whether a read from this bookmark is known to begin at the bookmark's position. The result is false only
-   * for `START` after a trim. The offset of `START` means "the oldest remaining message", and the server does not say
-   * how many messages before that one were trimmed.
+   * Returns whether the checker knows where a read from this bookmark begins. The only unknown case is `START` after a
+   * trim: the read begins at the oldest remaining message, and the server does not say how many messages were trimmed.
    */
   canPlace({ position, offset }: Bookmark): boolean {
     return position !== START.position || offset !== START.offset || this.#mayBeTrimmed === 0;

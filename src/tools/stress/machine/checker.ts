@@ -15,8 +15,8 @@ import { WrongAnswer } from '../answers.ts';
 export type Answered = Outcome & { index: number; command: string; answer: string | null; digest?: string | undefined };
 
 /**
- * The number of replayed entries to remember. The replay may apply a command before the caller has its answer, and the
- * entry is needed for comparison when that answer arrives. The replay runs ahead by far fewer entries than this.
+ * The number of replayed entries to remember. A caller's answer may arrive after the replay has applied the command,
+ * and must still be compared with the entry. This number is much larger than the replay's lead over the callers.
  */
 const KEPT_ENTRIES = 20_000;
 

@@ -144,9 +144,8 @@ export async function openMachine(machine: UserMachine, context: WorkloadContext
     },
     closePhase: async () => clients.check(),
     async finish() {
-      // Wait until a worker's digest that covers all calls so far has been compared with the replay. The callers must
-      // keep calling meanwhile, because a wrong digest is reported only once the replay has reached the digest's index.
-      // The replay sees only commands. If that index holds another kind of entry, it takes a later command to pass it.
+      // Keep the callers running until a worker's digest confirms all calls acknowledged so far. The replay advances
+      // only on commands, so without new calls it might never reach the digest's index.
       const index = checker.entries[0]?.digest === undefined ? 0 : acknowledgedIndex;
       await clients.until("a digest of the workers' state", () => comparedIndex >= index);
       isCalling = false;

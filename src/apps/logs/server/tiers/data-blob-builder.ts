@@ -202,8 +202,8 @@ export class DataBlobBuilder {
         this.#flushes.map(({ content }) => content),
       );
     await dataBlobs.assemble(dataBlob, this.#flushes.map(planOf)).catch((cause: unknown) => {
-      // NotAssembled makes the flusher send the bytes instead. That is worth trying whatever `cause.code` is, because
-      // `cause` is the error of only one scribe. The other scribes may merely have lacked the bytes to copy.
+      // Throw NotAssembled for every error code, so that the flusher tries sending the bytes. `cause.code` describes
+      // just one scribe's failure. The other scribes may merely lack the bytes to copy.
       throw !isScriptoriumError(cause) ? cause : new NotAssembled(cause.message, { cause });
     });
   }

@@ -251,8 +251,8 @@ export class Flusher {
     const sweep = this.#flushing;
     const isDone = await this.#attempt('flushing', () => this.#step(sweep));
     if (isDone) this.#errors.delete('flushing');
-    // The step may have stopped in the middle of a log's tail. If the state machine has rejected the step's data blob,
-    // the records before that point are still in the tail. A tail must be flushed in order, so continue at its start.
+    // Always continue at the start of the current log's tail, because a tail must be flushed in order. Records that the
+    // step has passed are still in the tail if the state machine has rejected the step's data blob.
     sweep.next = sweep.next === null ? null : { log: sweep.next.log, index: 0 };
     if (sweep.next !== null) return;
     sweep.next = SWEEP_START;
@@ -350,9 +350,8 @@ export class Flusher {
     this.#measured(tailBytes, maxTailBytesOf(flushing));
     this.#flushAt = tailBytes === 0 ? NEVER : Math.min(this.#flushAt, systemClock.now() + flushing.flushMillis);
     if (tailBytes === 0) this.#errors.delete('flushing');
-    // `through` is the highest id that the catalog covers. `open` lists the data blobs that are being written, and
-    // `live` lists those in use. While `through` and `open` stay the same, the set of live data blobs that are not open
-    // can only shrink. So its size is enough to detect a change.
+    // The fingerprint changes whenever the scribes need a new catalog. For the live data blobs that are not open, a
+    // count is enough: none can be added unless `through` or `open` changes too.
     const fingerprint = `${through} ${live.filter((id) => !open.includes(id)).length} ${open}`;
     if (through === 0 || fingerprint === this.#sentCatalog) return catalog;
     if (await this.#attempt('sending the catalog', () => dataBlobs.retain({ index, through, live, open }))) {

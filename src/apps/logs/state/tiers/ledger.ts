@@ -98,8 +98,8 @@ export class Ledger {
    * refuses the appends that refer to it.
    */
   noteOutOfLineValue({ dataBlob, offset, length }: DataBlobRange, index: number): void {
-    // This call matters only if the data blob was opened before the code upgrade that started this state machine.
-    // Otherwise the ledger already knows that it is open.
+    // Make sure that the ledger knows that the data blob is open. The ledger may have missed the opening, if a
+    // different state machine was running at that time.
     this.openForOutOfLineValues(dataBlob, index);
     this.#outOfLineBytes = offset + length;
     const known = this.#dataBlobs.get(dataBlob);

@@ -41,8 +41,8 @@ const MIN_MERGED = 8;
 const MAX_MERGED = 256;
 const GROWTH = 4;
 /**
- * A large extent of out-of-line values is normally not merged, because merging rewrites its bytes. But each extent
- * takes 48 bytes of memory. So the exemption ends once all logs together have MAX_EXTENTS extents.
+ * Compaction normally avoids rewriting out-of-line values: it does not merge their extents of MIN_OUT_OF_LINE_BYTES or
+ * more. But each extent takes 48 bytes of memory. So this rule ends once all logs together have MAX_EXTENTS extents.
  */
 const MAX_EXTENTS = 2 ** 20;
 
