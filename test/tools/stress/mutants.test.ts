@@ -11,7 +11,7 @@ import { startOwnCluster } from '../../../src/tools/stress/own-cluster.ts';
 import { runStress } from '../../../src/tools/stress/run.ts';
 import { budget } from '../../harness/tier.ts';
 import { ruleWith } from '../../native/mutate.ts';
-import { buildMutant, SERVER_MUTANTS, type ServerMutant } from './mutants.ts';
+import { ADDON_PATH, buildMutant, SERVER_MUTANTS, type ServerMutant } from './mutants.ts';
 
 /** The upper limit of a run. It is long because a bug shows at a random time. */
 const SECONDS = 600;
@@ -23,7 +23,7 @@ const whyNot = ({ faults }: ServerMutant): string | false =>
 
 test('every patch of a mutant matches the compiled code exactly once', () => {
   assert.ok(TRIED.length > 0);
-  for (const { file, find } of SERVER_MUTANTS.flatMap(({ patches }) => patches))
+  for (const { file, find } of [ADDON_PATH, ...SERVER_MUTANTS.flatMap(({ patches }) => patches)])
     assert.equal(readFileSync(new URL(`../../../src/${file}`, import.meta.url), 'utf8').split(find).length, 2, find);
   for (const { rule } of SERVER_MUTANTS) if (rule !== undefined) ruleWith(rule);
 });

@@ -156,6 +156,9 @@ export const SERVER_MUTANTS: readonly ServerMutant[] = BUGS.map((bug) => ({
   patches: withoutAssertions([...bug.patches, NO_STATE_HASHES]),
 }));
 
+/** The place at which a mutant of the C++ code puts the path of its own addon. */
+export const ADDON_PATH = { file: 'base/addon/binary.js', find: "'./node-gyp-build.cjs'" };
+
 /**
  * Makes the patched copy and returns its `scriptorium` script. The copy is a sibling of dist/src, so that its relative
  * imports of other folders still resolve.
@@ -170,7 +173,7 @@ export async function buildMutant({
   applyPatches(folder, patches);
   if (rule !== undefined) {
     const replace = JSON.stringify(await addonWith(rule, folder));
-    applyPatches(folder, [{ file: 'base/addon/binary.js', find: 'existsSync(built) ? built : own', replace }]);
+    applyPatches(folder, [{ ...ADDON_PATH, replace }]);
   }
   return { program: join(folder, 'cli', 'main.js'), remove: () => rmSync(folder, { recursive: true }) };
 }
