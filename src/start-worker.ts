@@ -30,7 +30,7 @@ export interface WorkerNodeOptions extends BareWorkerOptions {
    */
   readonly archive?: ArchiveOptions | undefined;
   /**
-   * For tests: when named logs flush their records from memory to data blobs.
+   * For tests: the thresholds at which named logs flush their records from memory to data blobs.
    * @internal
    */
   readonly flushing?: { readonly flushBytes?: number; readonly flushMillis?: number } | undefined;

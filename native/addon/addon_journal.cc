@@ -365,8 +365,8 @@ std::optional<FastPath::Progress> NativeJournal::Revoke() {
 
 // Converts the fast path's progress into the result of renewFastPath() or revokeFastPath().
 Napi::Value NativeJournal::Report(Napi::Env env, const FastPath::Progress& progress) {
-  // Spare a call of `on_durable_`, since the result already says what is durable. This is safe only if JavaScript is
-  // not waiting for a record of its own, because only `on_durable_` ends such a wait.
+  // Avoid a needless call of `on_durable_`: the result already says which of the fast path's records are durable.
+  // But if JavaScript has appended a record and still waits for it, only `on_durable_` can end the wait.
   if (last_write_sequence_ <= delivered_write_sequence_)
     delivered_write_sequence_ = std::max<uint64_t>(delivered_write_sequence_, progress.durable_write_sequence);
   return ToObject(env, progress);

@@ -27,8 +27,8 @@ class DescriptorReserve {
   void RemoveUser();
   // Closes one reserved file descriptor, so that another file can be opened. Returns false if the reserve is empty.
   bool Spend();
-  // Closes the descriptor `number`. If the reserve is not full, it takes over that number atomically, so that no other
-  // thread can get the number first.
+  // Closes the file of the descriptor `number`. If the reserve is not full, the number is reused for the reserve. Both
+  // happen in one dup3() call, so no other thread can take the number in between.
   void Close(int number);
   // Fills the reserve again, as far as possible. Call this after a file was closed by other means than Close().
   void Refill();

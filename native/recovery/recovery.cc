@@ -385,11 +385,11 @@ bool Recovery::HasArrived(size_t at, uint32_t offset) {
   return continues.ok() && continues.value();
 }
 
-// Returns true if another process has meanwhile written the expected block, the one that follows the last valid block.
-// An error from CheckTail() then only means that this block was still being written when recovery first read it.
+// Returns true if another process has extended the journal since Walk() read it. The expected block may be in the
+// current segment or at the start of a later segment.
 //
-// Call this only after CheckTail(). If the call came first, the other process could write the expected block between
-// the two calls, and recovery could report a healthy journal as corrupt.
+// CheckTail() can mistake such new data for corruption, so its error is ignored if the journal has grown. HasGrown()
+// must run after CheckTail(), in order to notice a block that was written while CheckTail() ran.
 bool Recovery::HasGrown() {
   for (size_t at = current_; at < segments_.size(); ++at) {
     if (HasArrived(at, at == current_ ? offset_ : segments_[at].header.blocks_begin())) return true;

@@ -97,8 +97,8 @@ struct Recovered {
   std::vector<SegmentHeader> segments;  // All segments that are in use, in order and without gaps.
   // Position of the next block to write. Its segment may not exist yet, and the offset is then 0.
   Position resume;
-  SegmentProgress progress;  // If `resume` continues a segment: the data for that segment's future footer and trailer.
-  std::vector<uint64_t> based;                  // Numbers of the segments that begin with a base (see above).
+  SegmentProgress progress;     // Data for the footer and trailer of an unfinished segment in which writing resumes.
+  std::vector<uint64_t> based;  // Numbers of the segments that begin with a base (see above).
   std::optional<uint64_t> superblock_sequence;  // Number of the block that the superblock names as durable, if any.
   uint64_t released = 0;                        // The journal has recorded that it needs no segment below this number.
   std::vector<Trailer> missing_trailers;        // Trailers missing from full segments. The journal writes them later.

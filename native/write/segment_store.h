@@ -77,7 +77,7 @@ class SegmentStore {
   // the callback set by OnSpace() is called, possibly on another thread.
   Status space() const;
   void OnSpace(std::function<void()> callback);
-  // Like space(), but for one segment. Returns OK even on a full disk if segment `number` exists and can be opened.
+  // Returns OK if segment `number` exists and can be opened. Otherwise returns space(). Reserves no disk space.
   Status SpaceToOpen(uint64_t number) const;
   // True if a segment with a lower number than `number` exists.
   bool AnyBelow(uint64_t number) const;
@@ -176,7 +176,7 @@ class SegmentStore {
   uint64_t notices_ = 0;           // Counts calls of Notify(), so that the background thread misses no wake-up.
   bool preparing_ = false;         // True while a thread makes a segment.
   bool reserving_ = false;         // True while a thread reserves disk space.
-  std::deque<uint64_t> reserved_;  // Numbers of the free segments that will become the next segments.
+  std::deque<uint64_t> reserved_;  // Files chosen for the next segments, each by the number in its current name.
   // True if the last attempt to make a segment ran out of resources, even though disk space was reserved.
   bool reservation_failed_ = false;
   uint64_t next_new_free_segment_ = kFirstNewFreeSegment;

@@ -18,8 +18,8 @@ namespace {
 // larger and rarer pieces raised the tail latency of block writes.
 constexpr uint32_t kBlocksPerPiece = 10;
 // The budget of zeros grows by this percentage of the bytes in small blocks. The aim is to fill the next segment with
-// zeros before blocks reach it. The next segment is created when 3/4 of the current segment is left, so the percentage
-// must exceed 100 / (3/4) = 133.
+// zeros before blocks reach it. The next segment is created when only 3/4 of the current segment is left for blocks.
+// So zeros must be written at least 4/3 as fast as blocks.
 constexpr uint32_t kZerosPercent = 160;
 // Minimum size of a piece in the segment that blocks are being written to. A piece there changes the file's metadata,
 // so the next block's write needs an extra flush. The minimum size keeps these flushes rare.

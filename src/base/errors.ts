@@ -306,8 +306,8 @@ export class ScriptoriumError extends Error {
   /** True if the same call may succeed later, without any other change. */
   readonly retriable: boolean;
   /**
-   * With INDEX_TAKEN, the index that the next entry or record will get. With RANGE_GONE, if `truncateSuffix` removed
-   * the entries, the index of the first removed entry.
+   * - With INDEX_TAKEN, this is the index that the next entry or record will get.
+   * - With RANGE_GONE, this is the first index that `truncateSuffix` removed. Other causes of RANGE_GONE do not set it.
    */
   declare readonly nextIndex?: number;
   /** With INVALID_INPUT, the reasons why the input does not match its schema. */

@@ -1,6 +1,6 @@
 /**
- * Randomness for the whole code base, which must use no other source. src/core does not import this file. It is passed
- * a `random` function instead, so that tests can control its random numbers.
+ * Randomness for the whole code base. Use no other source. The code in src/core takes a `random` function from its
+ * caller instead of importing this file, so that tests can control the random numbers.
  */
 import { randomBytes } from 'node:crypto';
 

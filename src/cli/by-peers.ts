@@ -34,8 +34,8 @@ type Given = Pick<Plan, 'peers' | 'listen'> &
  * Starts the servers in `roles`, and resolves once they run. If a stop signal arrives before that, stops them and
  * resolves with null.
  *
- * Pass the result's promise `ended` to `serve` (lifetime.ts). It resolves on a stop signal, or with the error of a
- * server that has failed.
+ * The promise `ended` in the result resolves on a stop signal, or with the error of a server that has failed.
+ * Pass `ended` to `serve` (lifetime.ts).
  */
 export async function startByPeers(
   given: Given,

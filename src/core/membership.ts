@@ -58,8 +58,8 @@ const sameSet = (left: readonly ScribeMember[], right: readonly ScribeMember[]):
   left.length === right.length && left.every((member) => right.some((other) => sameMember(member, other)));
 
 /**
- * Compares quorum sizes, where undefined stands for `majority`. `majority` differs even from fixed sizes of 2 out of 3
- * scribes, because fixed sizes do not adapt when the number of scribes changes.
+ * True if both quorum settings are the same. Undefined stands for `majority`. Fixed sizes never count as `majority`,
+ * because only `majority` adapts to the number of scribes.
  */
 const sameQuorums = (left: Quorums | undefined, right: Quorums | undefined): boolean =>
   left?.commit === right?.commit && left?.vote === right?.vote;

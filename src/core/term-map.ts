@@ -88,10 +88,10 @@ export class TermMap {
   }
 
   /**
-   * Returns the index from which to truncate this log, so that only entries with an index below `index` and a term of
-   * at most `term` remain. The result is always the start of a run.
+   * Finds where to truncate this log before a `restart` after the entry `{ index, term }`.
    *
-   * Returns null if no truncation is needed, or if this log contains the entry `{ index, term }`.
+   * Returns the first index of the earliest run that is in the way. A run is in the way if its term exceeds `term`, or
+   * if it ends at or after `index`. Returns null if no run is in the way, or if this log contains the given entry.
    */
   firstAgainst({ index, term }: EntryId): Index | null {
     const found = this.#runs.find(

@@ -83,9 +83,8 @@ export interface MachineCode {
   /** The hash of the code's bundle, or a value that is derived from the code's version: 32 hex digits. */
   readonly hash: string;
   /**
-   * Keeps workers from undoing an upgrade that an operator made by hand. Lists the versions that the upgrade replaced.
-   * A worker normally deploys the version that it was started with, but does not return to a version in this list.
-   * Absent unless an operator made the upgrade.
+   * The versions of the code that workers must not deploy automatically. Set only if an operator has deployed this
+   * code by hand. Without the list, a worker would bring back the version that it was started with.
    */
   readonly overrides?: readonly MachineCode[];
 }
@@ -116,9 +115,8 @@ export type ReplayNote =
    */
   | { readonly kind: 'stateHash'; readonly index: Index; readonly results: number; readonly digest: string | null }
   /**
-   * Announces the snapshot at `index`, around a change of leader. Entries can give different results on different major
-   * versions of Node.js. So a worker restores this snapshot if it covers an entry that the worker applied on a
-   * different major version than that entry's leader.
+   * Announces the snapshot at `index`. A worker may compute wrong results if its major version of Node.js differs from
+   * the leader's. If the snapshot covers entries with such doubtful results, the worker restores the snapshot.
    */
   | { readonly kind: 'snapshot'; readonly index: Index }
   /** The state hash of an engine: hashes of part of its state before this entry, in the engine's own format. */
@@ -201,7 +199,7 @@ export const isStub = ({ place, stub }: Batch): boolean =>
 
 export const lastIndex = (batch: Batch): Index => batch.firstIndex + batch.count - 1;
 
-/** A scribe of the cluster. The storage uuid of its disk identifies a scribe, not its name or its address (R26). */
+/** A scribe of the cluster. Only its storage uuid identifies a scribe. Its name and its address do not (R26). */
 export interface ScribeMember {
   /** The name by which operators know it. */
   readonly scribeId: ScribeId;

@@ -12,8 +12,8 @@ export interface BuildMachineOptions {
 /** The result of `buildMachine`. */
 export interface BuildMachineResult {
   /**
-   * The hash of the code, as 32 hex digits. Workers that bundle the source themselves compute the same hash. `status`
-   * shows this hash if the machine has no settings; otherwise it shows a hash of the code and the settings.
+   * The hash of the code, as 32 hex digits. Workers that bundle the source themselves compute the same hash. If the
+   * machine has no settings, `scriptorium status` shows this hash too.
    */
   readonly hash: string;
   /** The absolute path of the built module. */

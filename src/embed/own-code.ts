@@ -43,8 +43,8 @@ export async function ownCodeRuns(servers: Servers): Promise<void> {
   await servers.until(() => {
     if (systemClock.now() >= end || !canDeployAlone(servers)) return true;
     if (servers.whyNotReady() !== null) return false;
-    // Wait until no deploy is pending. The worker knows whether it must deploy only after it has applied the log
-    // (`isCurrent`). A pending deploy has `refusal === null`.
+    // Stop waiting if there is nothing to deploy (`deploy` is null), or if the deploy was refused. The worker knows
+    // whether it must deploy only after it has applied the log (`isCurrent`).
     const { worker } = servers;
     return worker === null || (worker.summary.isCurrent && worker.status().deploy?.refusal !== null);
   });

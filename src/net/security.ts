@@ -13,8 +13,8 @@ export interface Security {
   /** True if this process is a scribe or a worker. Other servers then exempt its links from the limits for clients. */
   readonly isServer?: boolean;
   /**
-   * True for an application's long-lived client or change feed. A server that is full of clients refuses such a caller,
-   * but still has room for a few operators' tools (links/client-limits.ts).
+   * True if the caller is an application's client or change feed. Such a caller does not use the links that servers
+   * reserve for operators' tools (links/client-limits.ts).
    * @internal
    */
   readonly isApplication?: boolean;

@@ -12,12 +12,16 @@ import { type Codec, list, struct, u32, u64 } from './codec.ts';
 
 /** The maximum size of one data blob: 64 MiB. */
 export const MAX_DATA_BLOB_BYTES = 64 * 1024 * 1024;
-/** The maximum number of data blobs in a cluster. A scribe's list of them all, with its catalog, fits in one frame. */
+/**
+ * The maximum number of data blobs in a cluster. The limit is low enough that one frame can carry both the catalog and
+ * a scribe's list of data blobs.
+ */
 export const MAX_DATA_BLOBS = 2 ** 18;
 /**
- * A data blob that a service has written becomes part of the state only when a later command "commits" it. Once this
- * many newer data blobs have been opened, it can no longer be committed. The archive relies on this limit to narrow
- * down which log entries can have committed a data blob.
+ * Limits how long a new data blob can wait to be used. A service first writes the data blob, and a later command adds
+ * the data blob to the state. That command must come before this many newer data blobs have been opened.
+ *
+ * The archive relies on this limit to work out which log entries may have added a data blob to the state.
  */
 export const MAX_LATER_DATA_BLOBS = 32;
 

@@ -46,8 +46,8 @@ export class Drainer {
   /** Starts draining a connection. The connection must send no further requests. */
   add(connection: Draining): void {
     this.#next.add(connection);
-    // Pause writes immediately. The server's very next request could be a write that completes this connection's
-    // blocked command, and if the client has left, the reply would be lost.
+    // Pause writes immediately. Otherwise another client's write could complete this connection's blocked command.
+    // If this connection's client has left, that command's reply would be lost.
     if (connection.mayBeWoken) this.#pause();
     if (!this.#isRunning) this.#run().catch(this.#failed);
   }

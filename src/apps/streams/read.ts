@@ -60,7 +60,7 @@ interface Span {
 
 /** The state of one live read. */
 interface LiveReader {
-  /** True once the read must end: the long poll has timed out, the client has left, or the port is stopping. */
+  /** True once the read must end: the long poll has timed out, the client has left, or the server is stopping. */
   isDismissed: boolean;
   /** Ends the current wait, which is either for new records or for the client to take what was written. */
   interrupt(): void;
@@ -475,8 +475,8 @@ export class Chunk implements Span {
   /**
    * Returns this chunk's part of a larger body that holds the records from `start` up to `end`.
    *
-   * Changing `end` must not change the length of the part. `measure` computes the `Content-Length` from these lengths,
-   * and may then lower `end`.
+   * The part has the same length whether or not it is the last part. `measure` relies on this, because it may end the
+   * body at a part that it has already counted.
    */
   asPartOf(start: number, end: number): Uint8Array {
     if (mediaTypeOf(this.stream.contentType) !== JSON_TYPE) return this.body;

@@ -55,9 +55,10 @@ export interface TestClock {
    * At the end, `advance` wakes each service whose `worker.wakeAt` time has been reached, and each consumer of a queue
    * whose records have become due. It does not wait for those services and consumers.
    * @example await cluster.clock.advance(60_000);
-   * @throws BAD_OPTION, CLOSED; STATE_MACHINE_FAILED if timers set each other without delay for 1,000 entries;
-   * COMMAND_FAILED, with the timer's error, if a timer has thrown since the previous `advance`. After an error, the
-   * clock stays at the time that it has reached, and can be advanced again.
+   * @throws COMMAND_FAILED, with the timer's error, if a timer has thrown since the previous `advance`.
+   * STATE_MACHINE_FAILED if timers keep setting each other without delay; the limit is 1,000 log entries.
+   * Also BAD_OPTION, CLOSED. After an error, the clock stays at the time that it has reached, and can be advanced
+   * again.
    */
   advance(millis: number): Promise<void>;
 }
@@ -232,8 +233,8 @@ class MovableClock {
   readonly #startedAt: number | null;
   #advancedMillis = 0;
   /**
-   * One function for each pending timeout of `source.setTimer` (below). Calling the function fires the timeout early.
-   * The timeouts run in real time, so `advance` must fire them to let the services see that this clock has jumped.
+   * Functions that each wake one sleeping service early. Services sleep in real time, and check this clock when they
+   * wake. So `advance` wakes the services after it has moved the clock.
    */
   readonly #sleepers = new Set<() => void>();
 

@@ -116,7 +116,7 @@ interface Raised {
   hasExpired(): boolean;
 }
 
-/** The state that an `Alarms` shares with the views that its method `until` creates. */
+/** The data of one list of alarms. Several `Alarms` objects can share this data (see `Alarms.until`). */
 interface Shared {
   /** The current alarms, by code and then by key. */
   readonly raised: Map<string, Map<string, Raised>>;

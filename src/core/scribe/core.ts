@@ -117,8 +117,8 @@ export class ScribeCore {
     this.#maxLeaseMillis = options.maxLeaseMillis;
     this.#commit = start.commit.index < start.logStart.index ? start.logStart : start.commit;
     this.#now = now;
-    // The scribe may have crashed after storing a snapshot but before dropping the entries it covers, so drop them now.
-    // The check that this scribe may store snapshots (`mayStore`) was already made when the snapshot was stored.
+    // Drop the entries that the stored snapshot covers, because a crash may have left them in the log. The scribe has
+    // already accepted this snapshot, so no further check is needed.
     if (start.snapshot !== null) this.#dropCovered(start.snapshot);
   }
 
@@ -580,7 +580,7 @@ export class ScribeCore {
    */
   #agreed(leader: Leader): EntryId {
     const { terms, durableTail } = this.#log;
-    // Never acknowledge more than `leader.matched`, even if a snapshot has moved the start of this log beyond it.
+    // After a snapshot, the log may start beyond `leader.matched`. Even then, acknowledge only up to `leader.matched`.
     if (leader.matched.index < terms.base.index) return leader.matched;
     const held = Math.min(leader.matched.index, durableTail.index);
     const lost = this.#repair.firstIn(this.#commit.index + 1, held);

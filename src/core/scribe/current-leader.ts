@@ -50,7 +50,7 @@ class VotePromise {
   readonly #maxMillis: number;
   /** When the promise ends. It never moves to an earlier time. */
   #until = Number.NEGATIVE_INFINITY;
-  /** The term of the leader that got the promise. A leader of an earlier term cannot lift the promise by a transfer. */
+  /** The term of the leader that got the promise. Until the promise ends, transfers from earlier terms are refused. */
   #term: Term;
 
   /**
@@ -198,7 +198,7 @@ export class CurrentLeader {
     return peer.role === 'worker' && this.#isLive(now) ? this.#notices([to]) : [];
   }
 
-  /** Returns the messages that tell all workers except the leader who leads. */
+  /** Returns the messages that announce the leader to all other workers. */
   announce(peers: Peers): readonly Send[] {
     return this.#notices(workersOf(peers).filter((to) => to !== this.#leader?.key));
   }

@@ -121,8 +121,8 @@ export class WorkerCore {
     return this.#state.missingEntry?.index ?? this.#state.halted;
   }
   /**
-   * A committed entry that the leader's log lacks (R31), or null if none is known. If no worker leads, the log of the
-   * most up-to-date scribe is checked instead.
+   * A committed entry that seems to be lost (R31), or null. The entry is missing from the leader's log, or from the
+   * most up-to-date log that an election found on the scribes.
    */
   get missingEntry(): MissingEntry | null {
     return this.#state.missingEntry;
@@ -475,8 +475,8 @@ export class WorkerCore {
     const { now, options, random } = this.#state;
     if (result.kind === 'won') this.#lead(result.term, result.caughtUp);
     else if (result.kind === 'leader-lives') {
-      // The election has proved that no leader has a term above `result.term`. Forget any reported leader with a higher
-      // term, because that false report would keep this worker from following the real leader (P26).
+      // Forget a leader that was reported falsely, so that this worker can follow the real leader (P26). The scribes'
+      // answers show that no leader was elected in a term above `result.term`.
       if ((this.#state.leader?.term ?? 0) > result.term) {
         this.#following.forgetLeader();
         this.#electionTiming.leaderSeen(Number.POSITIVE_INFINITY, true);

@@ -25,9 +25,8 @@ const APPEND_COST_BYTES = 4096;
  * - `probe` searches for the last entry that both logs share, one message at a time.
  * - `replicate` streams entries within a bounded window.
  * - `fetch` waits while the follower reads, from a scribe, entries that the leader no longer has in memory (R16).
- * - `relay` saves the leader work: each heartbeat tells a learner to read the committed entries from a scribe. A new
- *   learner gets this mode if the leader already streams to `maxFedLearners` learners. While the log grows slowly, the
- *   leader still sends the committed entries itself (see `#sendIfQuiet`).
+ * - `relay` lets a learner read the committed entries from a scribe, which saves the leader work. This mode is for
+ *   learners beyond the limit `maxFedLearners`. If there are few writes, the leader also sends the entries directly.
  *
  * Invariant: `match < next ≤ the leader's last index + 1`.
  */
@@ -155,9 +154,8 @@ export class Followers {
   readonly #keys = new Map<StorageUuid, PeerKey>();
   #leaving: ScribeMember[] = [];
   /**
-   * New scribes that wait for their *admission*: the message that tells them that they are members (R26). Before the
-   * leader sends an admission, it requests a quorum's confirmation that it still leads (see `#awaitAdmission`). The
-   * value in this map is the number of the latest such request for the scribe.
+   * The non-voters that the leader has not admitted yet. To *admit* a scribe is to tell it that it is a member (R26).
+   * Each value identifies the latest attempt to admit that scribe.
    */
   readonly #unadmitted = new Map<PeerKey, number>();
   /** Admission requests that `takeAdmissions` has not returned yet. */
@@ -328,11 +326,12 @@ export class Followers {
   }
 
   /**
-   * Starts the admission of a non-voter. A quorum must first confirm that this worker still leads (R26). Without that
-   * check, a scribe could vote twice:
-   * 1. The non-voter becomes a voter under a newer leader, and votes.
-   * 2. The scribe's disk is erased, so the scribe forgets its vote.
-   * 3. The outdated leader still sees a non-voter, and admits the scribe again.
+   * Starts the admission of a non-voter. A quorum must first confirm that this worker still leads (R26). Otherwise a
+   * deposed leader could let a scribe vote twice in one term:
+   * 1. A newer leader makes the non-voter a voter, and the scribe votes.
+   * 2. The scribe loses its log and its vote, but keeps its storage uuid.
+   * 3. The deposed leader still takes the scribe for a non-voter, and admits it.
+   * 4. The scribe copies the log, becomes a voter again, and votes a second time.
    */
   #awaitAdmission(key: PeerKey): void {
     if (!this.#isNonVoter(key)) return;
@@ -450,8 +449,8 @@ export class Followers {
   }
 
   /**
-   * Returns the last entry that the leader cannot send to this follower. The leader cannot send entries that it has
-   * dropped from memory. A scribe also cannot be sent a stub, because a scribe needs the batch's content.
+   * Returns the entry after which the leader can send its log to this follower. A learner can get all entries in the
+   * leader's memory. A scribe needs the content of every batch, so it can get only the entries after the last stub.
    */
   #baseFor(key: PeerKey): EntryId {
     const { log } = this.#state;

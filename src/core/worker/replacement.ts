@@ -12,8 +12,8 @@ import type { Configuration, ScribeMember, StorageUuid, Term } from '../types.ts
 import { whyWorse, type ZoneOf } from '../zones.ts';
 
 /**
- * A dead scribe is replaced only after the other scribes and the spare have been healthy for a while, the "calm time".
- * The calm time equals the time for which a scribe must be dead (`afterMillis`), but is at most this long.
+ * Upper limit of the "calm time". A dead scribe is replaced only after the other scribes and the spare have been
+ * healthy for the calm time.
  */
 const MAX_CALM_MILLIS = 60_000;
 /** A longer gap between two observations means that the leader itself was paused. All waiting times then restart. */

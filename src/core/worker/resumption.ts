@@ -7,8 +7,8 @@
  * - Every commit quorum overlaps every vote quorum. If a newer leader was elected, one of the answering scribes has
  *   voted for it, and reports the later term.
  *
- * A newer leader may even have replaced all scribes in the meantime. So the worker also probes linked scribes that are
- * not in its configuration. If any scribe reports a log entry of a later term, the worker gives up resuming (R28).
+ * The overlap is not guaranteed if a newer leader has replaced the scribes. So the worker also probes linked scribes
+ * outside its configuration, and gives up if any scribe's log has an entry of a later term (R28).
  */
 
 import { assert } from '../assert.ts';

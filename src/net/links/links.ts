@@ -313,9 +313,10 @@ export class Links {
   }
 
   /**
-   * Reduces how often the addon wakes a leader. The addon holds back append replies that report only a higher durable
-   * index. The wait ends when `quorum` scribes have stored entries beyond the commit index `commit`, or after 2 ms.
-   * Pass a `quorum` of 0 to hold back nothing.
+   * Tells the addon to hold back the scribes' acknowledgements until there are enough to commit an entry. The leader
+   * then wakes less often. An acknowledgement is held for at most 2 ms.
+   * @param quorum - How many scribes must have stored an entry to commit it. If 0, nothing is held back.
+   * @param commit - The current commit index.
    */
   awaitQuorum(quorum: number, commit: Index): void {
     // Replies on links that are not native bypass the addon, so it must not wait for those scribes.

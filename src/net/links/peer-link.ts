@@ -85,7 +85,7 @@ export class PeerLink implements LinkHandlers {
    * a receive buffer that has been reused.
    */
   #lastAppend: Append | null = null;
-  /** When `partial` last simulated a heartbeat, or else when the large message began to arrive. 0 between messages. */
+  /** The time from which `REPEAT_MILLIS` is counted while a large message is arriving. 0 between messages. */
   #partsSince = 0;
   #sweeps = 0;
   #ended = false;

@@ -180,14 +180,13 @@ export async function readPiece(
 }
 
 /**
- * How much `readBlob` reads ahead. With a larger value, replies would queue up on a slow link. `askAny` would then
- * conclude that the scribe is slow, and send the same requests to a second scribe.
+ * `readBlob` sends more requests when its read-ahead falls below this size. With a larger value, replies would queue up
+ * on a slow link. `askAny` would then conclude that the scribe is slow, and send the same requests to a second scribe.
  */
 const AHEAD_BYTES = 2 * 1024 * 1024;
 /**
- * `readBlob` sends new requests only when its read-ahead has fallen below AHEAD_BYTES. If all scribes answer quickly,
- * it then refills the read-ahead to BURST times AHEAD_BYTES. Sending requests in such bursts lets a process handle
- * several pieces each time it wakes up.
+ * If all scribes are fast, `readBlob` refills its read-ahead to this multiple of AHEAD_BYTES. Such a burst of requests
+ * lets a process handle several pieces each time it wakes up.
  */
 const BURST = 3;
 

@@ -37,8 +37,8 @@ import type { Access } from '../security.ts';
 /** Maximum bytes of requests that wait to be sent to one worker. Further requests are refused with OVERLOADED. */
 const MAX_QUEUED_BYTES = 64 * 1024 * 1024;
 /**
- * The transport closes a link that has this many bytes queued. That never happens here, because `request` keeps the
- * queue within the lower limit MAX_QUEUED_BYTES.
+ * The transport closes a link whose queue exceeds this size. The queue never grows that large, because `request`
+ * refuses to queue more than MAX_QUEUED_BYTES.
  */
 const MAX_OUTBOX_BYTES = MAX_QUEUED_BYTES + MAX_FRAME_BYTES;
 
@@ -308,7 +308,8 @@ export class Connection {
       this.#fail(`${this.address} has stopped responding`);
       return;
     }
-    if (this.#link.outboxBytes === 0) this.#link.send(PING); // the replies to queued requests make a ping unnecessary
+    // Ping only if no request is queued. A queued request will already make the server reply.
+    if (this.#link.outboxBytes === 0) this.#link.send(PING);
     this.#sweepLater();
   }
 

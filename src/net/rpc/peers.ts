@@ -193,7 +193,7 @@ interface Question {
 interface Polled {
   readonly peer: Peer;
   question?: Question | null;
-  /** The result of the last request; null if a newer request is overdue. */
+  /** The result of the last finished request. Set to null when a pending request becomes late. */
   last?: Asked | null;
   /** True if the last request failed or was late. Polls still ask such a server, but do not wait for it. */
   isSilent?: boolean;
@@ -441,9 +441,8 @@ interface Failed {
 }
 
 /**
- * Ranks error codes from the most to the least informative, so that `failure` can choose one code when several scribes
- * fail. Any code that is not listed ranks above all of these. RANGE_GONE is last, because "this does not exist" is true
- * only if every scribe says so.
+ * When scribes fail with different codes, `failure` reports the code that comes first in this list. An unlisted code
+ * wins over all of these. RANGE_GONE is last, because data counts as gone only if every scribe says so.
  */
 const VAGUE = ['UNREACHABLE', 'CONNECTION_LOST', 'CORRUPT', 'RANGE_GONE'];
 

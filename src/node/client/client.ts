@@ -380,9 +380,8 @@ export class Client implements LogService {
       const memory = framePool.take(frame.reduce((bytes, { commands }) => bytes + commands.bytes, PROPOSAL_HEAD_BYTES));
       const { commands } = frame[0]!;
       const build = proposalOf(frame, memory);
-      // An out-of-line value is sent in pieces, one per frame. To avoid a copy, each frame's head is normally written
-      // into free memory in front of the piece. But `isOutOfLineValueLent` means that a link may still be sending an
-      // earlier attempt from that memory. The memory must then not change, so the pieces are copied.
+      // Encoding normally writes into the out-of-line value's own memory, to avoid a copy. If `isOutOfLineValueLent` is
+      // set, a link may still be sending an earlier attempt from that memory, so the value must be copied.
       const { outOfLineValue, isOutOfLineValueLent } = commands;
       const encode = (request: number) =>
         outOfLineValue === undefined
@@ -432,8 +431,8 @@ export class Client implements LogService {
   /**
    * Sends one request and returns its answer, or throws the worker's refusal. After a refusal in WRONG_WORKER_CODES,
    * the client switches to another worker.
-   * @param frame The calls that may take effect through this request. Their flag `sent` is set, and is cleared again if
-   * the worker answers that it has not executed them.
+   * @param frame Lists the calls that this request may execute. Empty if the request only reads. Each call is
+   * marked as `sent`. The mark is removed if the worker answers `not-executed`.
    */
   async #exchange(
     connection: Connection,

@@ -70,8 +70,8 @@ async function bundleSource(entry: string, onPath?: (path: string) => void): Pro
     const runtime = await runtimeOf(built);
     if (runtime === null) return { hash: hashOf(built.text), ...built, packages: [...packages.values()] };
     if (!hasExports) throw wrongPlace(entry, `${entry} does not export its state machine`);
-    // From here on, the machine is a typed machine. Its libraries must see an empty `process.env`. A later step hides
-    // the environment of the global `process` only, so redirect imports of `node:process` to that global.
+    // Only typed machines get this far. Their libraries must see an empty `process.env`. So redirect imports of
+    // `node:process` to the global `process`, whose environment is hidden by `unmarkHostGlobals` below.
     const importsProcess = imports.some(({ specifier }) => PROCESS_MODULE.test(specifier));
     const joined = importsProcess ? await joinFiles(esbuild, entry, [PROCESS_AS_GLOBAL, ...plugins]) : built;
     // esbuild keeps some line breaks and comments of the source, so reformatting the source would change the hash. To

@@ -113,7 +113,7 @@ export interface MachineHostOptions extends MachineOptions, Pick<MachineThreadOp
   readonly library?: CodeLibrary;
   /** Names of the worker's services. A machine that requires an unlisted service is refused. Omit for no check. */
   readonly services?: readonly string[];
-  /** The code upgrade that a dry run tests. The host replays the log with the new code in place of the old code. */
+  /** For a dry run: a code upgrade whose new code "stands in" for the old code while this host replays the log. */
   readonly standIn?: StandIn | undefined;
   /** Called with a sample of the errors that the state machine's `apply` and `read` throw, for logging. */
   threw?(error: ThrownError): void;
@@ -368,15 +368,15 @@ export class MachineHost {
 
   /**
    * Carries out the code upgrade in the log entry `index`: loads the new code, and passes the current state to it. Does
-   * nothing if another upgrade has already replaced the old code, `command.from`. `apply` must not be called until this
-   * call has ended, but `read` may.
+   * nothing if another upgrade has already replaced the old code. Do not call `apply` until this call has ended.
+   * Calling `read` is allowed.
    *
    * If `command.replays` is set, the new code must rebuild the state from the log instead:
-   * 1. This call records the upgrade in `library.standIns`, which outlives this host, and rejects.
+   * 1. This call adds the upgrade to the worker's list `library.standIns`, and rejects.
    * 2. The worker starts a new host, which replays the log.
-   * 3. Where an earlier entry names the old code, the new host finds the record, and loads the new code as a stand-in.
-   * @param position - Where in the log the host continues. Only a later upgrade can supply a stand-in. If a snapshot
-   * will be restored next, pass the snapshot's index.
+   * 3. The new host finds the upgrade in that list, and so runs the new code in place of the old code.
+   * @param position - The index of the snapshot, if one will be restored next. Upgrades in `library.standIns` count
+   * only if their index is above `position`.
    * @throws CODE_MISSING if the code cannot be found or loaded here, or the log is for another state machine.
    * STATE_MACHINE_FAILED if the upgrade requires a replay, or if passing the state on fails, which ends the thread.
    */

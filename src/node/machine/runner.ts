@@ -70,9 +70,8 @@ export class Runner {
   /** The leader's major version of Node.js, as last recorded in the log; 0 if none. It is stored in snapshots. */
   nodeMajor = 0;
   /**
-   * An upper bound on the index of the last applied command. A log reader checks this bound to see whether starting
-   * from a snapshot would skip a command that the reader wants. The entry that ends a cluster's restore counts as a
-   * command.
+   * No applied command has a higher index than this. The value is stored in snapshots. A log reader that wants only
+   * commands above this index can start from the snapshot without missing any.
    */
   lastCommandIndex = 0;
 
@@ -277,10 +276,10 @@ export class Runner {
   }
 
   /**
-   * Decides whether to apply the call that begins at the entry `index`.
+   * Decides what to do with the call at the entry `index`: apply it, refuse it, or give a ready-made answer.
    *
-   * A header with session 0 is not a call, but a request to open a session. The new session gets `index` as its id. The
-   * verdict is then a ready-made answer, whose `firstIndex` tells the client that id.
+   * A header with session 0 asks to open a session. The new session's id is `index`, which the client gets as the
+   * answer's `firstIndex`.
    */
   #begin(header: SessionHeader, index: number): Verdict {
     if (header.session > 0) return this.#sessions.begin(header);

@@ -272,8 +272,8 @@ const outcomeOf = (made: StateMachine | string): LoadOutcome =>
       };
 
 /**
- * Returns the machine's name, or null if it has none. A `name` that is not a string is ignored, not refused, because
- * old code in a log may use that property for something else.
+ * Returns the machine's name, or null if it has none. A `name` that is not a string causes no error, because a machine
+ * that is already deployed might use that property for something else.
  */
 const nameOf = ({ name }: StateMachine): string | null => (typeof name === 'string' && name !== '' ? name : null);
 

@@ -37,9 +37,9 @@ export interface ScribeNodeOptions extends ServerOptions {
    */
   readonly maxLeaseMillis?: number;
   /**
-   * How many bytes may wait for the archive on this scribe. The limit applies separately to log entries and to dead
-   * data blobs. Beyond the limit, or when the disk runs short, the scribe drops old data without waiting. The archive
-   * then has a gap, and continues from a snapshot.
+   * The most bytes that this scribe keeps only because they are not archived yet. Log entries and data blobs each get
+   * this many bytes. Beyond the limit, or when the disk runs short, the scribe drops old data that is not archived. The
+   * archive then has a gap, and continues from a snapshot.
    * @defaultValue 16 GiB
    */
   readonly maxUnarchivedBytes?: number;

@@ -43,8 +43,8 @@ export async function changeMembers(
       const { outgoing: _, ...goal } = plan.configuration;
       if (change.kind === 'remove')
         await awaitReplicated(access, leaving.address, storageOf(goal), configuration.coldThrough);
-      // The check is not needed while a scribe is joining (`target` is set). The joining scribe is the only one that
-      // can be removed at that time, and a joining scribe never has the only copy of a data blob.
+      // Skip `verifyLastCopies` while a scribe is joining (`target` is set). Only the joining scribe can be removed
+      // then, and a joining scribe never has the only copy of a data blob.
       if (cold?.through && configuration.target === undefined)
         await verifyLastCopies(access, leaving, configuration.scribes, cold);
     }
@@ -56,8 +56,8 @@ export async function changeMembers(
     const current = () => driver.core.configuration.configuration;
     const leaves = (): boolean => !keepsStore(current(), change.archive);
     const { quorum } = storageOf(current());
-    // The cluster must keep its archive while a data blob exists only there. So ask the scribes which data blobs they
-    // lack. The cold mark alone does not tell: scribes may have deleted data blobs just before the mark was removed.
+    // The cluster must keep its archive while a data blob exists only there. Ask the scribes even if no data blob is
+    // cold now: scribes may have deleted a data blob just before the leader lowered the cold mark.
     const absent =
       leaves() && current().archive?.tiering ? await dataBlobsOnNoScribe(access, members.voterAddresses, quorum) : [];
     // Read the cold mark only now, because data blobs may have become cold while the scribes were asked. For the same

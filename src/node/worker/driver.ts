@@ -122,7 +122,7 @@ export class WorkerDriver {
     const { timestampMillis, role } = this.#core;
     if (timestampMillis > before && role !== 'leader') this.#options.loggedClock.observeTimestamp(timestampMillis);
     this.#perform(effects, now);
-    // Announce that the cluster has a leader again, if this step has ended a long time without a message from a leader.
+    // If a leader is heard after a long silence, announce that the cluster has a leader again.
     if (this.#core.heard !== heard && !isRecent(heard, now)) announceChange();
     for (const observer of this.#observers) observer.stepped?.(effects, event);
     if (effects.outdatedBy !== null) this.#outdated(effects.outdatedBy);

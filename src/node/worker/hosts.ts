@@ -221,8 +221,8 @@ class EngineHost implements StateHost {
     try {
       await this.#applyInOrder(batches, given);
     } catch (error) {
-      // Blame the last batch, as a guess. After repeated crashes, the worker stops before the blamed batch. So if an
-      // earlier batch is the real cause, the server dies again, and the blame moves back.
+      // Blame the last batch, as a guess. A wrong guess corrects itself: after repeated crashes, the worker applies
+      // only the batches before the blamed one, so the next crash is blamed on an earlier batch.
       if (!this.#crash.aborted && this.#driver?.isStopped !== true)
         this.#blame(batches.findLast(({ section }) => section !== null)?.firstIndex ?? null);
       throw error;

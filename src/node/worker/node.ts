@@ -598,8 +598,8 @@ export class WorkerNode implements LogService {
 
   /**
    * Called when an incarnation has ended. Starts the next incarnation, or gives up.
-   * @param dropped 0, unless the incarnation ended in order to restart from a snapshot. Then it is the index that the
-   * snapshot must cover.
+   * @param dropped The log index that the next incarnation's snapshot must cover, for example because the scribes have
+   * dropped entries. 0 if there is no such requirement.
    */
   #ended(cause: unknown, dropped: Index): void {
     const appliedIndex = this.#current?.driver?.applied ?? 0;

@@ -14,7 +14,7 @@ import type { PoisonEntries } from './apply/poison-entries.ts';
 /** Errors that would recur at every restart, so the worker gives up. */
 const FINAL: readonly ErrorCode[] = ['SNAPSHOT_REFUSED', 'CODE_MISSING'];
 
-/** Either the worker restarts from a snapshot that covers the log index `needs`, or it gives up because of `whyNot`. */
+/** Either a restart, with the log index that its snapshot must cover, or the reason why the worker gives up. */
 export type RestartDecision = { readonly needs: Index } | { readonly whyNot: string };
 
 /**
@@ -44,7 +44,9 @@ export function decideRestart(
 const LOOP_MILLIS = 10 * 60_000;
 /**
  * An engine's worker waits for BACKOFF_MILLIS after this many quick crashes in a row. A crash is quick if it comes
- * within QUICK_MILLIS of the restart. Detecting a poison entry takes fewer crashes, so the wait does not delay that.
+ * within QUICK_MILLIS of the restart.
+ *
+ * This limit is higher than the crash limit in crash-history.ts, so that a poison entry is detected without any wait.
  */
 const MAX_QUICK_CRASHES = 8;
 const QUICK_MILLIS = 2000;

@@ -100,8 +100,9 @@ export class BlobFolder {
   }
 
   /**
-   * Tries to resize the reserve to `bytes`, and resolves with whether the disk has room. An error other than a full
-   * disk leaves that answer as it was last time. So only `reservedBytes` shows whether the resize has succeeded.
+   * Tries to resize the reserve to `bytes`. Check `reservedBytes` to see whether the resize has succeeded.
+   * Resolves with true after a resize, and with false if the disk is full. Any other error is ignored, and the method
+   * then repeats its previous result.
    */
   reserve(bytes: number): Promise<boolean> {
     const resize = async (): Promise<void> => {

@@ -53,7 +53,7 @@ const digitsOf = (segment: number): string => segment.toString(16).padStart(16, 
 const numbersIn = (names: readonly string[], pattern: RegExp): number[] =>
   names.flatMap((name) => pattern.exec(name)?.[1] ?? []).map((digits) => Number.parseInt(digits, 16));
 
-/** Returns the bytes by which the segment's file exceeds MAX_SPACE_FACTOR times its live blocks. May be negative. */
+/** Returns how many bytes the segment wastes beyond what MAX_SPACE_FACTOR allows. The result may be negative. */
 function excessOf(segment: Segment): number {
   segment.liveBlocks ??= segment.runs.reduce((sum, { blocks }) => sum + blocks, 0);
   return segment.keptBytes - MAX_SPACE_FACTOR * BLOB_BLOCK_BYTES * segment.liveBlocks;

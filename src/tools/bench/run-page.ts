@@ -106,8 +106,8 @@ function overTime(steps: readonly BenchReport[], metric: 'acknowledged' | 'p99Mi
 }
 
 /**
- * Makes the charts of a sustained load, which is one long load that is measured as consecutive steps. Each chart joins
- * all steps on one time axis.
+ * Makes the charts of a sustained load, which is one long load. The load has one report for each period of time, and
+ * each chart joins these reports on one time axis.
  */
 function sustainedCharts({ steps, sustained }: BenchRun): Chart[] {
   const seconds = steps.flatMap(({ result }) => result.perSecond);

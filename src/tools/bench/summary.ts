@@ -36,8 +36,8 @@ const AS_FAST = 0.95;
 /** The report warns of noise if the upper end of an answer's confidence interval is this many times the lower end. */
 const AGREEING = 1.2;
 /**
- * The report warns if a disk is this many times slower than the slowest disk that a commit needs. With a commit quorum
- * of two, a commit needs only the two fastest disks.
+ * The report warns of a slow disk if its writes take this many times as long as those of a reference disk. With a
+ * commit quorum of N, the reference disk is the Nth fastest.
  */
 const SLOWER = 4;
 

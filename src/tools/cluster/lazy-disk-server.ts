@@ -237,7 +237,7 @@ function obey(command: string): void {
   }
 }
 
-/** Writes a directory's entries from number `offset` on into `answer`, up to `max` bytes. Returns their length. */
+/** Lists a directory into `answer`, and skips the first `offset` entries. Returns the bytes written, at most `max`. */
 function putNames(file: File, offset: number, max: number, at: number): number {
   let length = 0;
   const entries = readdirSync(real(file.path), { withFileTypes: true });

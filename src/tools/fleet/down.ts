@@ -39,9 +39,9 @@ const removeUnits = (fleet: Fleet, host: Host): readonly string[] =>
 /**
  * Returns shell code that kills all processes of the fleet. Their data is about to be deleted, so SIGKILL does no harm.
  *
- * The script finds the processes by searching their environments for PROCESS_MARK with the fleet's id. The script must
- * not find itself, although `sudo` copies the script's text into the environment. So keep the name and the id as two
- * substitutions: `sh` quotes each one, and the resulting `'NAME'='id'` does not match the search for `NAME=id`.
+ * The script searches the environment of every process for `NAME=id`, where NAME is PROCESS_MARK and id is the fleet's
+ * id. `sudo` copies the script's text into the environment, so the script could find and kill itself. To prevent that,
+ * keep NAME and id in separate `${}` placeholders. The script's text then has `'NAME'='id'`, which does not match.
  */
 const endProcesses = ({ file }: Fleet): string => sh`unset ${PROCESS_MARK}; tenths=0
   while marked=$(grep -ls ${PROCESS_MARK}=${file.fleetId} /proc/[0-9]*/environ | cut -d / -f 3); [ -n "$marked" ]; do

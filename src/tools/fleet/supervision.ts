@@ -70,9 +70,10 @@ start|stop)
 /**
  * Returns the control script's `start` and `stop` cases for a host without systemd.
  *
- * `start` runs the script's `run` case (see `scriptOf`) in the background, and captures its output with `failure=$(…)`.
- * The `run` case first records its process id, and then redirects its output to the log file, which ends the capture.
- * So the id is recorded by the time `start` returns, and `failure` holds any error message from before the redirection.
+ * `start` launches the script's `run` case in the background, and waits until `run` has recorded its process id:
+ * 1. `failure=$(…)` waits until `run` closes its output.
+ * 2. `run` records the id, and then closes that output by redirecting it to the log file.
+ * If `run` fails before the redirection, `failure` holds the error message.
  */
 const inBackground = (user: string): string => sh`
 start)

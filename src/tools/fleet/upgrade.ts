@@ -108,8 +108,8 @@ export async function fleetUpgrade(fleet: Fleet, progress: Progress): Promise<nu
   if (ended.length > 0) await revive(fleet, ended, wanted, progress);
   for (const state of outdated)
     if (state.pid !== null) await upgradeOne(fleet, state, wanted.get(state.server.host)!, progress);
-  // Delete old releases only if this upgrade has restarted every server. A server that was not restarted may still load
-  // code from an old release, even if the server's symlink names the new release.
+  // Delete old releases only if this upgrade has restarted every server. Otherwise a server may still run from an old
+  // release, because `upgradeWithoutRestart` switches the symlinks of running servers.
   const finish = outdated.length === fleet.servers.length ? keepOnly : useRelease.bind(null, fleet);
   await onEach(fleet.hosts, (host) => host.must('finish the upgrade', finish(host, wanted.get(host)!)));
   return outdated.length;

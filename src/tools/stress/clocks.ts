@@ -32,8 +32,8 @@ export class Clocks {
   }
 
   /**
-   * Waits until the timestamps of new entries have caught up with the shifted clock. Rejects with WrongAnswer if they
-   * are ahead of that clock, as they would be if the log took its time from a single server whose clock is wrong.
+   * Waits until the timestamps of new entries have caught up with the shifted clock. Rejects with WrongAnswer if a
+   * timestamp is too far ahead. faults.ts sets one server's clock ahead, to test that timestamps do not follow.
    */
   async awaitLog(cluster: Cluster): Promise<void> {
     await until("the log's time to follow the clocks", async () => {

@@ -26,7 +26,7 @@ export interface Experiment {
 }
 
 const MINORITY = ['d', 'e'];
-/** Once in this many bit flips, the scribe that was hit is restarted, so that it has to read its files. */
+/** The number of bit flips between two restarts. A restart forces the scribe that was hit to read its files. */
 const FAULTS_PER_RESTART = 25;
 
 export const EXPERIMENTS = {

@@ -80,8 +80,9 @@ export class Timeline {
   }
 
   /**
-   * Waits for `time()`, and records the longest outage during that wait as a fault named `outage`. Returns that record,
-   * or null if there was no outage. This is for stress runs that inject no faults themselves.
+   * Watches a period of a stress run that injects no faults. Records the period's longest outage as a fault named
+   * `outage`. Returns that record, or null if there was no outage.
+   * @param time - Returns a promise that resolves when the period ends.
    */
   async watch(time: () => Promise<void>): Promise<FaultRecord | null> {
     const since = (this.#lastWriteMillis - this.#startMillis) / 1000;

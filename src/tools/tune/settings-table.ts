@@ -1,8 +1,8 @@
 /**
  * Builds the table of `scriptorium tune` that compares each server setting with the defaults.
  *
- * The table shows relative changes, because throughput drifts over time. The settings are measured later than the
- * highest throughput, so their absolute values could seem to contradict the highest throughput that `tune` reports.
+ * The table shows changes in percent, because throughput drifts during a run. An absolute throughput in this table
+ * could seem to contradict the maximum that `tune` measured earlier in the run.
  */
 import type { Table } from '../../ops/web/report-page.ts';
 import { settingInWords } from './describe.ts';

@@ -57,8 +57,8 @@ export interface Tunable extends Subject {
 export interface TuneOptions {
   readonly subject: Tunable;
   /**
-   * Applies a setting so that it stays in force after the tuning. If `keep` is given, a setting that is clearly better
-   * than the defaults is measured once more. The setting is then passed to `keep`, unless it was worse that time.
+   * Applies a setting so that it stays in force after the tuning. Called only for a setting that was clearly better
+   * than the defaults, and was not worse in a final measurement.
    */
   readonly keep?: ((setting: Setting) => Promise<void>) | undefined;
   readonly goal: Goal;

@@ -49,7 +49,7 @@ export function putBulkHead(section: Uint8Array, place: DataBlobRange): void {
   putU32(section, CHECKSUM_OFFSET, crc32c(section, ENTRY_HEADER_BYTES, CHECKSUM_OFFSET));
 }
 
-/** Returns the place in the section of a bulk batch or a stub. Throws BAD_FRAME if the section is malformed. */
+/** Decodes the `place` field from the section of a bulk batch or a stub. Throws BAD_FRAME for a malformed section. */
 export function readBulkHead(kind: BulkKind, section: Uint8Array): DataBlobRange {
   const reader = new ByteReader(section, ENTRY_HEADER_BYTES);
   const place = DATA_BLOB_RANGE.read(reader);

@@ -137,10 +137,10 @@ export async function readPage(ask: Ask, query: ReadQuery): Promise<Page> {
 /**
  * Builds a page from the bytes that the scribes have returned. The page's extents (runs of consecutive records in a
  * data blob) say which records these bytes hold. Throws CORRUPT if the bytes do not match the extents.
- * @param ranges The bytes of the extents, in order. An extent takes:
- * - no element, if the worker has sent its bytes in `extent.records`;
- * - one element per part, if it is a long record;
- * - one element otherwise.
+ * @param ranges The bytes of the extents, in order. The number of array elements for each extent is:
+ * - zero, if the worker has already sent the bytes in `extent.records`;
+ * - one per part, if the extent is a long record;
+ * - one otherwise.
  */
 function assemble({ extents, head, tail }: ReadTokenPage, ranges: Uint8Array[], limit: number): Page {
   const { start, ...log } = decodePageHead(head);

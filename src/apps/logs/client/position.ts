@@ -35,9 +35,10 @@ export class Position {
   /** Index of the next record to read. 0 means the oldest record that the log has. */
   from: number;
   /**
-   * The epoch id of the last record read (../format/epochs.ts). It is 0 until a page has shown that the log exists.
+   * The id of the epoch that holds the last record read. Elsewhere, an epoch's id is called `logId`. The field is 0
+   * until a page has shown that the log exists.
    *
-   * Every page lists the log's epochs. If a page puts index `from - 1` in another epoch, the last record read is lost.
+   * If a page puts index `from - 1` in another epoch, the last record read is lost.
    */
   id: number;
   /** Records older than this time are skipped. 0 turns this filter off. */

@@ -91,7 +91,7 @@ function writerFor(expectedBytes: number): Pooled {
 export class Sender {
   readonly #service: LogService;
   readonly #appendOptions: ProposeOptions;
-  /** Options for an operation that is not an append. It might free memory, so it is accepted even if memory is full. */
+  /** Lets operations other than appends through when the leader's memory is full, because they may free memory. */
   readonly #otherOptions: ProposeOptions;
   /**
    * The logs that accept any record, as the state machine has reported. A JSON stream, in contrast, accepts only JSON.

@@ -113,8 +113,8 @@ export class WorkLoop<Value> {
 
   /** Handles a suspect, after all running handlers of this loop have finished. */
   async #runAlone(taken: Taken<Value>): Promise<void> {
-    // Keep the reservation alive while waiting, and stop waiting if the reservation is lost. After an outage, the
-    // record's previous consumer may still be running, and may take the record back.
+    // Keep the reservation alive while waiting. The reservation can still be lost, because the record's previous
+    // consumer may come back and reclaim the record. In that case, stop waiting.
     let isLost = false;
     const endKeepAlive = taken.reservation.keepAlive(() => {
       isLost = true;

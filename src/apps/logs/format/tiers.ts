@@ -49,10 +49,12 @@ const RUN = { firstIndex: u64, count: u32, bytes: u32, oldestMillis: u64 };
 /** An extent is a run together with its place in a data blob. */
 const EXTENT = struct({ dataBlob: u64, offset: u32, ...RUN });
 /**
- * The value of `dataBlob` for an extent that is still in memory, with its bytes in `records`.
+ * An extent whose `dataBlob` has this value is not in a data blob yet, and holds its records in memory.
  *
- * A log's extents always come before its tail, which holds the unflushed records. But an out-of-line value becomes an
- * extent as soon as it is appended. To keep the order, the records in the tail first become in-memory extents.
+ * Such extents keep a named log in order:
+ * 1. All extents must be older than the unflushed records in the log's tail.
+ * 2. An out-of-line value becomes an extent as soon as it is appended.
+ * 3. So before that append, the tail is turned into in-memory extents.
  */
 export const IN_MEMORY = 0;
 export type Extent = codec.ValueOf<typeof EXTENT> & { readonly records?: Uint8Array };

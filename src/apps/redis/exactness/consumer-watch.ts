@@ -53,9 +53,9 @@ const MAX_GUESSES = 10_000;
 const NO_CONNECTION = -1;
 const MONITORED = -2;
 /**
- * XREADGROUP with an id instead of `>` delivers again the first COUNT of the consumer's pending entries after that id.
- * Before the repair runs, the consumer may claim other entries that sort ahead of the delivered ones. To still find the
- * delivered entries, the repair examines COUNT + CLAIMED_MEANWHILE pending entries.
+ * How many extra pending entries a repair examines, beyond the COUNT that an XREADGROUP asked for. The repair must find
+ * the entries that were delivered again. But the consumer may have claimed other entries since, and those may be listed
+ * first.
  */
 const CLAIMED_MEANWHILE = 32;
 
@@ -66,8 +66,9 @@ const CLAIMED_MEANWHILE = 32;
  * - With `from` and `count` as well, it examines up to `count` of the consumer's pending entries after the id `from`.
  *   For each entry that was delivered more than once, it replicates the delivery count by XCLAIM.
  *
- * The guessed database may be wrong, so the script searches all databases. It returns 1 if the guessed database has
- * the consumer (first case), or an entry that was delivered more than once (second case).
+ * The guessed database may be wrong, so the script searches all databases. The result covers only the guessed database.
+ * - With four arguments, the result is 1 if the consumer exists.
+ * - With six arguments, the result is 1 if a delivery count was replicated.
  */
 const REPLICATE_CONSUMER = `#!lua flags=allow-oom
 local guessed, key, group, consumer, from, count = unpack(ARGV)
@@ -115,8 +116,8 @@ export class ConsumerWatch {
   /** The stream keys of the guesses in `#settled`. */
   readonly #keys = new Set<string>();
   /**
-   * The guesses that the last `repair` tried, kept for `#follow`. `see` may learn of a renamed or copied stream only
-   * after `repair` has removed the stream's guesses from `#open`.
+   * The guesses that the last repair tried. If their stream is renamed or copied, these guesses are needed for the new
+   * key. The news of that change may arrive after the repair has removed the guesses from `#open`.
    */
   #asked: readonly Guess[] = [];
   #connections = 0;
@@ -150,9 +151,11 @@ export class ConsumerWatch {
       const text = rest + requests.toString('latin1');
       const seen = rest.length;
       rest = requests.length < OVERLAP && text.endsWith('\n') ? '' : text.slice(-OVERLAP);
-      // Limit the parsing work per chunk, because a value full of fake request headers would make the scan parse the
-      // same words many times. Real requests never reach the limit. Each word takes more than 4 bytes of `text`, and an
-      // unfinished last request lacks at most 999 words, which is less than OVERLAP.
+      // Limit the number of words that are parsed per chunk. Otherwise a value full of fake request headers would make
+      // the scan parse the same words many times. Real requests never reach the limit:
+      // 1. A word takes more than 4 bytes, so `text` holds fewer than `text.length / 4` words.
+      // 2. The last request may announce words that have not arrived yet. REQUEST matches word counts up to 999, and
+      //    OVERLAP is larger than that.
       let wordsLeft = OVERLAP + text.length / 4;
       let isHidden = false;
       for (let match = REQUEST.exec(text); match !== null; match = REQUEST.exec(text)) {

@@ -51,10 +51,11 @@ export class Repair {
   }
 
   /**
-   * Must resolve before the first request is served. `watch` starts the monitor when it sees a script that needs it,
-   * but never sees the scripts and functions that were loaded before this term. This method covers those:
-   * - Redis's script cache is emptied, so that clients must send their scripts again.
-   * - The monitor is started if a stored function mentions a command that can create a consumer.
+   * Deals with the scripts and functions that Redis loaded before this term, because this class has not inspected them:
+   * - Empties Redis's script cache, so that clients must send their scripts again.
+   * - Starts the monitor if a stored function mentions a command that can create a consumer.
+   *
+   * Must resolve before the first request is served.
    */
   async start(): Promise<void> {
     // The server's configuration may have disabled these commands, so "unknown command" is not an error.

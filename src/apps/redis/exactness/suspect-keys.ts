@@ -87,7 +87,10 @@ export class SuspectKeys {
     });
   }
 
-  /** Forgets the suspects of the last `take`. Call this once the effects of their repair have been passed to `see`. */
+  /**
+   * Forgets the suspects of the last `take`. repair.ts calls this method after each group of effects. That is never too
+   * early, because the first group after a `take` already contains the effects of the repair.
+   */
   repaired(): void {
     if (this.#taken.size > 0) this.#taken.clear();
   }

@@ -84,7 +84,7 @@ export class Control {
     const take = (reply: Reply): void => {
       if (!(reply instanceof Error)) {
         if (isLoggedIn) this.#calls.shift()?.resolve(reply);
-        // The login has succeeded, unless an earlier reply refused it and destroyed the socket.
+        // A refused login destroys the socket, but more replies may follow in the same chunk. Ignore those replies.
         isLoggedIn = !socket.destroyed;
       } else if (isLoggedIn) this.#calls.shift()?.reject(new Refusal(reply.message));
       else socket.destroy(new Refusal(reply.message));

@@ -15,7 +15,7 @@ export type AsJson<Value> = Value extends string | number | boolean | null | und
       ? { [Key in keyof Value]: AsJson<Value[Key]> }
       : Value;
 
-/** A log that only the state machine writes to. Each record or message read from it has an event as its `value`. */
+/** A log of events, each in the `value` of a record. Only the state machine writes to the log. */
 export type EventLog<Event> = Omit<NamedLog<Event>, 'append' | 'appendBatch' | 'acquire' | 'delete'>;
 
 /** One `EventLog` for each log that the machine's `events` declares with a schema, by the name of the log. */

@@ -89,9 +89,8 @@ export interface RollbackAnswer<Input = Uint8Array> {
 }
 
 /**
- * The input of the query `approvedPlan`: the report of a planned rollback, which the operator has accepted. The query
- * fails if the rollback would now cause a kind of loss or difference that is not in `groups`. It does not fail if a
- * group has merely gained more calls.
+ * The plan of a rollback that the operator has approved. A dry run checks that the rollback causes no kind of loss or
+ * difference that is missing from `groups`. The counts may have grown since the approval.
  */
 export type ApprovedPlan = Omit<RollbackReport, 'calls'>;
 

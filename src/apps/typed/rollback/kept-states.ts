@@ -20,7 +20,7 @@ import { RUN, type Run, TEXT, Trace } from './trace.ts';
 
 const { ascii, bytes, list, nullable, struct, u8, u32, u64 } = codec;
 
-/** Several states are kept, because a migration that hastily fixes a faulty migration may need a rollback too. */
+/** Several states are kept, so that a rollback can undo several migrations, such as a faulty one and a failed fix. */
 const MAX_STATES = 4;
 /** The byte limit for the runs of one kept state is this value times the option `rollback.maxCalls`. */
 const BYTES_PER_RUN = 256;

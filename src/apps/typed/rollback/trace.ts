@@ -24,9 +24,9 @@ export const RUN = struct({
   index: u64,
   timestampMillis: u64,
   /**
-   * The state of the random generator at the start of the run, and after each call of `context.after` and
-   * `context.emit`. Those calls validate their arguments with schemas, which may draw random numbers. A replay skips
-   * that validation, so it sets the generator from this list in order to draw the same numbers afterwards.
+   * Lets a replay draw the same random numbers as the original run. Holds the random generator's state at the start of
+   * the run, and after each call of `context.after` or `context.emit`. A replay skips those calls, which may have drawn
+   * random numbers.
    */
   seeds: list(u32, u32),
   isTimer: flag,

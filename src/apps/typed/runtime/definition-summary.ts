@@ -161,8 +161,8 @@ function digestsOf(
 }
 
 /**
- * Returns a digest for each top-level field. Fields are compared one by one, so that a migration may be edited to
- * return an additional field without counting as changed.
+ * Returns a digest for each top-level field. With separate digests, the check can ignore a field that only the new
+ * code's migration returns. Adding such a field is allowed.
  */
 function digestsByField(store: Store): Map<string, string> {
   const state = store.copy() as Fields;

@@ -76,9 +76,9 @@ export class Events {
   }
 
   /**
-   * True if the running command has emitted events, but memory is full of unflushed records. The command is then
-   * refused, and its client must wait for a flush. Events need this limit because the leader's backpressure sees only
-   * the size of commands.
+   * True if the running command must be refused until the next flush, because memory has no room for its events. The
+   * leader's backpressure does not protect that memory: it measures only commands, and a small command can emit large
+   * events.
    */
   get mustWait(): boolean {
     return this.#count > 0 && !this.#table.ledger.admitsCopies;

@@ -124,8 +124,8 @@ export class TypedMachine implements BuiltInStateMachine {
   }
 
   /**
-   * Called after a restore, which may put the cluster on hold: nothing expires and no timer fires until an operator
-   * releases the hold. The named logs store the hold for the whole machine, as the flag `logs.isHeld`.
+   * Called when the cluster has been restored from an archive or a backup. If the restore puts the cluster on hold, the
+   * named logs set `isHeld`. That flag applies to the whole machine, including its timers.
    */
   clusterRestored(mark: RestoreMark, entry: EntryContext): void {
     this.#parts.logs.clusterRestored(mark, entry);

@@ -64,7 +64,7 @@ export function adopt(old: Inherited, definition: ConfiguredDefinition, declared
   store.transact((state) => {
     for (const field of missing) (state as Fields)[field] = defaults[field];
   });
-  // If a new field has just got its default while an old field is no longer declared, that was probably a rename.
+  // Look for a renamed field. The sign is that one field needed its default and another is no longer declared.
   const dropped = old.fields.filter((field) => !Object.hasOwn(defaults, field) && has(old.store, field));
   if (misfit !== null || needed.length === 0 || dropped.length === 0) return { store, misfit };
   const remedy = isMigrated
@@ -88,8 +88,8 @@ function migrate(old: Inherited, { version, migrations, context }: ConfiguredDef
     if (declared === undefined) throw new Error(`the state has version ${from}, and migrations.${to} is missing`);
     const migration: Migration = (before) => declared(before, context as never);
     steps.push(migration);
-    // Each migration must behave as if it were deployed alone, so each run gets a fresh copy of the stored state.
-    // To save one copy, the first run of the first migration gets `state`, which is still untouched.
+    // `made` may run the migration several times, and a migration may change its input. So every run gets its own copy
+    // of `store`. The very first run can use `state`, which is such a copy.
     const unused = to === from + 1 ? [state] : [];
     ({ state, store } = made(`the migration to version ${to}`, () =>
       migration((unused.pop() ?? store.copy()) as never),

@@ -14,8 +14,7 @@ import type { Parts } from './parts.ts';
 
 /**
  * The size of a page is estimated as a weight: 1 for each character or byte, plus VALUE_WEIGHT for each value.
- * A container counts as a value too, so each level of nesting adds weight. A deeply nested entry thus reaches
- * ENTRY_WEIGHT, and is cut short, before it is too deep to be encoded.
+ * Containers count as values, so a limit on the weight also keeps the nesting shallow enough to be encoded.
  */
 const VALUE_WEIGHT = 20;
 /** One entry of a page is cut short at this weight. */

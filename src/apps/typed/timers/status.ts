@@ -32,8 +32,8 @@ export interface TimersStatus extends TimerStats {
 }
 
 /**
- * What the state machine reports to the service that fires the timers. `mustWait` means that timers are paused until
- * the named logs are flushed. A timer's handler may append to a named log, and the memory for new records is full.
+ * What the state machine reports to the service that fires the timers. `mustWait` means that timers are paused because
+ * named logs hold too many records in memory. A flush of those logs ends the pause.
  */
 export type TimersReport = TimerStats & { readonly mustWait?: true };
 

@@ -23,7 +23,7 @@ import { checkValue, unwrap } from './walk.ts';
 export interface Scope {
   readonly writable: boolean;
   readonly ended: boolean;
-  /** Records that a table (an object, Map or Set) is about to gain or lose `entry`, so that this can be undone. */
+  /** Saves what is needed to undo adding or removing `entry`. A table is an object, Map or Set. */
   willRelink(table: Table, entry: Entry): void;
   /**
    * Returns what the user's code gets for the content of a slot: a draft for a container, a copy for a Date or bytes.

@@ -158,7 +158,7 @@ export function encodeValue(value: unknown, name = 'value'): Uint8Array {
   } catch (error) {
     throw UnstorableValue.under(name, error);
   }
-  // Call `take` first. If `take` throws, the encoder still holds this value's bytes and must not be reused.
+  // Keep the encoder for reuse only after `take` has emptied it. If `take` throws, the encoder still holds bytes.
   const bytes = encoder.take();
   if (bytes.length <= 65_536) idleEncoder = encoder;
   return bytes;

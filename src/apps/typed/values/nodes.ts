@@ -186,9 +186,8 @@ export class Table extends Container {
   /**
    * Inserts an entry between its `previous` and `next`.
    *
-   * A stack overflow must not leave the entry half linked, because a rollback could not repair the list. So call
-   * `#hashOrder` first: it needs the most stack, and thus overflows before the list is changed. A rollback always
-   * restores the hash.
+   * A stack overflow must not leave the entry half linked: a rollback can restore the hash, but cannot repair the list.
+   * So this method calls `#hashOrder` first. That call needs the most stack, so it overflows before the list changes.
    */
   link(entry: Entry): void {
     this.#hashOrder(entry, 1);

@@ -298,7 +298,7 @@ async function openSubject(settings: BenchSettings, parentDirectory: string, con
   const prefix = joined ? `bench:${randomHex(8)}:` : 'bench:';
   if (workload === 'journal') return journalSubject({ parentDirectory, allowBuffered: settings.allowBuffered, verify });
   if (redis !== undefined) {
-    // The report describes the disk under test. For a server that is already running, only --dir says which disk it is.
+    // Measure a disk only if --dir is given, because we cannot tell which disk a running server uses.
     const system = { ...UNOBSERVED, hardware: () => localHardware(settings.dir ?? null) };
     const subject = await keyValueSubject({ ...splitAddress(redis), system, prefix, verify });
     note(`writing keys that begin with ${prefix}; they are removed afterwards`);

@@ -64,8 +64,8 @@ export class ReadBuffers extends EventEmitter {
       this.#usedBytes = 0;
     }
     assert(this.#current.length - this.#usedBytes > LARGE_READ_BYTES, 'a read buffer has room for the next read');
-    // Leave the last byte unused, so that `keptFrame` (transport.ts) copies every message before the buffer is reused.
-    // `keptFrame` may skip the copy only if a message fills its whole buffer.
+    // A message must never fill a whole buffer, so leave the last byte unused. The receiver may keep a message that
+    // fills its buffer without making a copy (`keptFrame` in transport.ts), but these buffers are reused.
     return this.#current.subarray(this.#usedBytes, -1);
   }
 }

@@ -19,9 +19,10 @@ import type { Uws } from './uws-types.ts';
 import { type Dialling, dialWs, listenWs } from './ws.ts';
 
 /**
- * The transport of a server's links. With `auto`, the addon serves the links between workers and scribes, and Node's
- * sockets serve the others. With `ws`, Node's sockets serve all links. With `uws`, the optional package uWebSockets.js
- * serves all links that the server accepts.
+ * The transport of a server's links:
+ * - `auto`: the addon serves the links between workers and scribes, and Node's sockets serve the other links.
+ * - `ws`: Node's sockets serve all links.
+ * - `uws`: the optional package uWebSockets.js serves incoming links. A node's shared port still uses Node's sockets.
  */
 export type TransportChoice = 'auto' | 'uws' | 'ws';
 

@@ -32,8 +32,8 @@ export interface Link {
   /** The role and id in the peer's certificate; null without TLS. */
   readonly certified: CertifiedName | null;
   /**
-   * True if the link never reuses the memory of a received frame that fills its whole `ArrayBuffer`. The receiver may
-   * then keep such a frame without copying it (see `keptFrame`).
+   * True if the receiver may keep received frames without copying them. This applies only to a frame that fills a whole
+   * `ArrayBuffer` (see `keptFrame`). The link never reuses such a buffer.
    */
   readonly givesFramesAway?: boolean;
   /** Set if the addon reads and writes this link. */

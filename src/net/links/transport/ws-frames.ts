@@ -20,13 +20,12 @@ import { Receiver, Sender } from './ws-library.ts';
 const MARK = new Uint8Array(1);
 
 /**
- * A message that arrives in very many small pieces is costly, so `WsFraming.start` gives `ws` two limits:
+ * `WsFraming.start` limits the number of pieces in which a message may arrive, because each piece has a cost:
  *
- * - `maxFragments` limits WebSocket fragments. They cost memory, because a fragment keeps its whole read buffer alive.
- *   The limit allows a message of `maxFrameBytes` in fragments of `MARK_BYTES`, the size that our diallers send.
- * - `maxBufferedChunks` limits chunks, which are the reads from the socket. They cost time: `ws` joins them
- *   synchronously, which can block the thread so long that a leader loses its leadership. The limit allows a message of
- *   `maxFrameBytes` in chunks of `MIN_MEAN_CHUNK_BYTES`. A full TCP segment is larger, even with IPv6's smallest MTU.
+ * - `maxFragments` limits WebSocket fragments. Each fragment keeps a whole read buffer in memory. Our diallers send
+ *   fragments of `MARK_BYTES`, so the limit assumes that size.
+ * - `maxBufferedChunks` limits chunks, which are the reads from the socket. Joining many chunks can block the thread so
+ *   long that a leader loses its leadership. The limit assumes chunks of 1 KiB, which is less than a full TCP segment.
  *
  * `SPARE_PIECES` is added to each limit as a margin.
  */

@@ -24,8 +24,8 @@ import { limitBytes, ProcessNeed, type ProcessReading, residentBytes, SHARES_PRO
 
 const MEBIBYTE = 1024 * 1024;
 /**
- * A task is one piece of work for the thread, such as applying commands or answering queries. A task's size is that of
- * its commands, but at least this many bytes, since even small tasks allocate memory.
+ * Each task of the thread counts as at least this many bytes towards the next sample of the heap's size. Even a task
+ * with small commands allocates memory.
  */
 const MIN_TASK_BYTES = 4096;
 /** The heap's size is sampled only once per this many bytes of tasks, because each sample costs a microsecond. */
@@ -53,9 +53,9 @@ const ABANDON_COPY_SHARE = 9 / 10;
 
 /**
  * Which state the meter measures:
- * - `copied`: the worker's original state. Room is needed for a second copy, which verifies each snapshot.
- * - `single`: the worker's original state, if the state machine has no snapshots.
- * - `copy`: the temporary second copy itself.
+ * - `copied`: a live state that gets copied to verify each snapshot. The meter includes room for the copy.
+ * - `single`: a live state that has no snapshots, and so needs no such room.
+ * - `copy`: a temporary copy of the state.
  */
 export type StateKind = 'copied' | 'single' | 'copy';
 
@@ -158,11 +158,10 @@ export class MemoryMeter {
   }
 
   /**
-   * Measures the process's memory. The measurement includes garbage, so this method forces a collection before it
-   * reports the process as full. Collections are slow, so it forces the next one only after the share has grown by more
-   * than two STEPs, or after a second copy of the state has been discarded.
+   * Measures the process's memory. If the process looks full, forces a garbage collection and measures again.
+   * Collections are slow, so the share must first have grown by more than two STEPs.
    *
-   * In the thread of a second copy, this throws if ABANDON_COPY_SHARE is reached even after a collection.
+   * Throws if this state is a temporary copy and the process is still at ABANDON_COPY_SHARE after a collection.
    */
   #watchProcess(): void {
     this.#noteProcess(this.#processUse.limitBytes);

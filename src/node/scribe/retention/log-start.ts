@@ -31,8 +31,8 @@ const PLAN_SEGMENTS = 1 / 256;
 /** The free space is measured again when the log has grown by this much. */
 const MEASURE_SEGMENTS = 1 / 8;
 /**
- * The most that one batch with a needed out-of-line value counts towards triggering a snapshot. Taking a snapshot
- * earlier would gain little, because the snapshot would not free the value's space.
+ * A snapshot is triggered by the size of the log. In that size, a batch with a live out-of-line value counts as at most
+ * this many bytes, because a snapshot would not free the value's space.
  */
 const MAX_COUNTED_BYTES = 64 * 1024;
 /** The shortest time between retention runs that the log's growth triggers. One run costs more than a large append. */
@@ -135,8 +135,8 @@ export class LogStart {
   /** True while `#hasKept` is preserving out-of-line values in the background. */
   #isKeeping = false;
   /**
-   * The snapshot up to which `#hasKept` has just tried to preserve the out-of-line values. It is set only during the
-   * run of `moveUp` that follows the attempt, and keeps that run from starting the same attempt again.
+   * Prevents an endless loop. `moveUp` runs again after each attempt to preserve out-of-line values, and must not
+   * repeat the attempt. During that run, this field holds the snapshot that the attempt was for. Otherwise it is null.
    */
   #keptFor: Kept | null = null;
   #isReserving = false;
@@ -205,8 +205,8 @@ export class LogStart {
     const disk = this.#disk();
     this.#reserve(disk);
     const before = this.#facts(disk);
-    // If the start does not move, choose the snapshot at the current start. That snapshot may have just been repaired,
-    // and the core then still needs the configuration that the snapshot holds.
+    // The core learns the cluster's configuration from the snapshot at the start of the log. A damaged snapshot may
+    // have been repaired by now, so pass that snapshot to the core even if the start does not move.
     const start =
       nextStart(before) ?? before.snapshots.findLast(({ isWhole, index }) => isWhole && index === before.logStart);
     if (

@@ -71,9 +71,8 @@ export class PoisonWatch {
     if (stuckAt === null) return;
     const scribes = await peers.scribes(members.memberAddresses);
     const newest = Math.max(0, ...scribes.map(({ status }) => status.snapshot?.index ?? 0));
-    // A diverged worker may have gone wrong at an entry before `stuckAt`, so even a snapshot before `stuckAt` may help.
-    // Try each such snapshot only once: if the snapshot cannot be restored, the worker would restart forever.
-    // `options.needs` is the index of the snapshot that the last restart asked for.
+    // Try a snapshot from before `stuckAt` only once. Otherwise a snapshot that cannot be restored would cause endless
+    // restarts. `options.needs` is the index of the snapshot that the last restart asked for.
     const hasTried = newest < stuckAt && newest === options.needs;
     if (hasTried || !options.poison.isHelpedBy(newest)) return;
     const message = `this worker has stopped before entry ${stuckAt}, and a snapshot may get it past that entry`;

@@ -69,7 +69,7 @@ const whatIsMissing = ({ index, term, knownBy }: MissingEntry): string =>
   `${knownBy} knows that entry ${index} of term ${term} is committed, ` +
   'but the scribes that elected this leader do not have that entry';
 
-/** Returns the error for a cluster that cannot serve: it has lost committed entries (R31), its quorum or its leader. */
+/** Returns the error that says what the cluster lacks: committed entries (R31), a quorum, or a leader. */
 export function whyNobodyServes(core: WorkerCore): ScriptoriumError {
   const { configuration, halted, missingEntry } = core;
   if (missingEntry !== null) return new ScriptoriumError('HALTED', whatIsMissing(missingEntry));

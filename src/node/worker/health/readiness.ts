@@ -44,7 +44,7 @@ export class Readiness {
     this.#cancel();
   }
 
-  /** The commit index of up to two seconds ago. Healthy servers should have reached it by now. Null if unknown. */
+  /** An index that healthy servers should have reached: the oldest commit index in `#seen`. Null if unknown. */
   get settledIndex(): number | null {
     return this.#seen[0]?.commit ?? null;
   }

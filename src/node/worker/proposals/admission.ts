@@ -18,9 +18,8 @@ const OVERHEAD_BYTES = 1500;
  */
 const MAX_HOLD_MILLIS = 60_000;
 /**
- * A proposal is held for at most this multiple of its `timeoutMillis`. For a client's proposal, `timeoutMillis` is half
- * of the time until the client's deadline. With a deadline of 10 s, the proposal is thus refused after 1.6 × 5 s = 8 s,
- * early enough for the refusal to reach the client.
+ * A client's proposal is held for at most 80% of the time until its deadline, so that a refusal arrives in time. The
+ * factor is 1.6 and not 0.8, because the proposal's `timeoutMillis` is only half of that time.
  */
 const TIMEOUT_FACTOR = 1.6;
 

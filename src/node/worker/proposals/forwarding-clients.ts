@@ -1,7 +1,7 @@
 /**
- * The connections over which a worker that does not lead forwards proposals from its own process to the leader. When
- * the leader changes, the connection to the former leader stays open until its calls are answered. Retrying those calls
- * at the new leader instead might execute their commands twice.
+ * A worker's connections to the leader. While another worker leads, this worker uses them to forward the proposals of
+ * its own process. When the leader changes, the old connection stays open until its calls are answered. Retrying those
+ * calls at the new leader instead might execute their commands twice.
  */
 
 import type { Access } from '../../../net/security.ts';

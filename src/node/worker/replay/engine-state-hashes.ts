@@ -50,8 +50,10 @@ export class EngineStateHashes implements DriverObserver {
   #appendedTerm: Term | null = null;
   #cancelPause: () => void = () => {};
   /**
-   * The periodic job that tries to transfer leadership away from a diverged worker. Null if this worker has not
-   * diverged. The field never has to change, because a worker that diverges restarts with a new `EngineStateHashes`.
+   * The periodic job that transfers leadership away from a diverged worker. Null if this worker has not diverged.
+   *
+   * The constructor is the only place that starts the job. A worker that diverges restarts, remembers the divergence,
+   * and creates a new `EngineStateHashes`.
    */
   readonly #transfers: PeriodicTask | null;
   #failedTransfers = 0;

@@ -37,8 +37,8 @@ export interface Segment {
   /** Consecutive batches. There is at least one. */
   readonly batches: readonly Batch[];
   /**
-   * A list of data blob ids. It includes at least every data blob that this segment's entries add to the state. Each
-   * segment needs a complete list of its own, because a reader may skip a segment that overlaps another.
+   * The ids of all data blobs that this segment's entries add to the state. The list may include other ids too.
+   * An id must be listed even if another segment lists it, because a reader may skip that other segment.
    */
   readonly dataBlobs: readonly number[];
 }

@@ -137,9 +137,9 @@ export class TieringRound {
     const { worker, scribes } = this.#parts;
     if (!worker.configuration().archive?.tiering || this.#catalog.sizes === undefined) return;
     const isWarm = (id: number): boolean => id > this.#coldThrough;
-    // Only data blobs with an id below `end` may become cold. `end` is the lower of these two ids:
-    // - the first warm data blob that is not live yet, but that later commands may refer to (`open` in the catalog);
-    // - the first live data blob that is not archived.
+    // A data blob may become cold only once it is archived. So the cold mark must stay below:
+    // - each warm data blob that later commands may add to the state (`open` in the catalog);
+    // - each live data blob that is not archived.
     const end = Math.min(
       ...this.#catalog.open.filter(isWarm),
       this.#live.find((id) => !this.#archived.has(id)) ?? Infinity,
@@ -288,8 +288,8 @@ export class TieringRound {
     const { worker, setting, signal } = this.#parts;
     signal.throwIfAborted();
     if (through === 0 && this.#coldThrough === 0) return false;
-    // Request the mark even if the current configuration already has it, because that configuration may not be
-    // committed yet. Scribes may delete data blobs only once the mark is committed, which a successful request proves.
+    // Scribes may delete data blobs only after the cold mark is committed. The current mark may still be uncommitted,
+    // so call `markCold` even if `through` equals the current mark.
     return await worker.markCold(setting, through).then(
       () => true,
       (error: ScriptoriumError) => (error.code === 'CHANGE_REFUSED' ? false : Promise.reject(error)),

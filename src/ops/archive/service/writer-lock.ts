@@ -82,8 +82,8 @@ export class WriterLock {
   #confirming: Promise<void> | null = null;
   #scanAt = 0;
   /**
-   * Each range of the log is scanned twice, because a rival may add objects to a range after its first scan.
-   * The first index is where the next scan begins. The second index is where the following scan begins.
+   * The log indexes at which the next two scans begin. The scans overlap, so that each range of the log is scanned
+   * twice: a rival may add objects to a range that was already scanned.
    */
   #scanFrom: [Index, Index] = [0, 0];
   /** The objects in the scanned range that this leader has written or compared. Maps each key to its last log index. */
@@ -265,9 +265,8 @@ export class WriterLock {
 /**
  * Returns whether the leader with this incarnation holds the writer lock. Rejects with STORE_FAILED if the store fails.
  *
- * If the leader does not hold the lock, a copy of the cluster may be writing to the archive, and may use the same ids
- * for different data blobs. The caller may then trust an archived data blob only if its own cluster has marked that
- * data blob as cold, which means that the archived copy was verified.
+ * If the result is false, trust only the cold data blobs in the archive, because those were verified. Any other data
+ * blob might have been written by a copy of the cluster, which uses the same ids for different content.
  */
 export const isLockedBy = async (archive: Archive, leader: string | null): Promise<boolean> =>
   (await holderOf(archive)) === leader;

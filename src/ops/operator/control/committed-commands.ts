@@ -126,10 +126,11 @@ const RETRY_MILLIS = 200;
 const ATTEMPTS = 3;
 
 /**
- * Yields each command that took effect, once and in order. Commands that an operator has told the workers to skip are
- * yielded too. The feed reads from the scribes, and from the cluster's archive for entries that the scribes have
- * dropped, so it puts no load on the workers. To continue later, remember the `index` of the last command, and pass
- * `index + 1` as `from`.
+ * Yields each command that took effect, once and in order. As an exception, it also yields commands that an operator
+ * has told the workers to skip.
+ *
+ * The feed puts no load on the workers. It reads from the scribes, and reads dropped entries from the archive.
+ * To continue later, remember the `index` of the last command, and pass `index + 1` as `from`.
  * @example
  *   const where = { clusterId: cluster.clusterId, scribes: ['127.0.0.1:7101'] };
  *   for await (const { index, command } of committedCommands({ ...where, from: 100 })) console.log(index, command);
@@ -331,8 +332,8 @@ class Feed {
     if (logStart.index === 0) return { reader, replacement: null };
     const scribes = answers.map(({ address }) => address);
     const snapshots = (await listSnapshots(this.#access, scribes, signal)).map(({ snapshot }) => snapshot);
-    // Find how far back the scribes' logs reach without a gap. Ignore a scribe whose committed entries end before
-    // `logStart`, because the entries in between may be missing.
+    // Find how far back the scribes' logs reach without a gap. A lagging scribe counts only if its committed entries
+    // reach the start of the `furthest` scribe's log.
     const current = answers.filter(({ status }) => status.commitIndex >= logStart.index);
     const earliest = Math.min(...current.map(({ status }) => status.logStart.index));
     // Find the newest snapshot that lies before the wanted commands, but not before `earliest`.

@@ -57,8 +57,8 @@ export type DataBlobsAt = (index: number) => Promise<NeededDataBlobs | null>;
 
 /**
  * Calls `use` while the scribes hold back the deletion of data blobs, so that a backup can read them.
- * @param voters - The scribes that store data blobs. Each data blob is on at least `quorum` of them. `storageOf` in
- * net/rpc/objects.ts computes this value.
+ * @param voters - The result of `storageOf` (net/rpc/objects.ts). Each data blob is on at least `voters.quorum` of
+ * `voters.scribes`.
  * @param use - Gets a function that finds the data blobs of a snapshot.
  */
 export function withHeldDataBlobs<T>(
@@ -93,8 +93,8 @@ async function dataBlobsAt(links: readonly Peer[], enough: number, index: number
   const complete = answers.filter(({ catalog }) => catalog.index <= index);
   if (complete.length < enough) return null;
   const { found, lost } = findDataBlobs(answers, newestCatalog(complete));
-  // `lost` holds the needed data blobs that no scribe lists. If any scribe's catalog is newer than the snapshot, those
-  // data blobs may have been deleted on purpose, so do not report them as lost.
+  // Give up if a needed data blob is missing and some scribe's catalog is newer than the snapshot. The data blob may
+  // then have been deleted on purpose, and must not be reported as lost.
   if (lost.length > 0 && complete.length < answers.length) return null;
   const all = [...found.map((dataBlob) => [dataBlob.id, dataBlob] as const), ...lost.map((id) => [id, null] as const)];
   // A data blob's id is the index of the entry that opened it, so blobs with higher ids are newer than the snapshot.

@@ -82,8 +82,8 @@ export async function upgradeCode(contacts: Contacts, code: OfferedCode, replays
 }
 
 /**
- * Upgrades the cluster to `code` for a rollback. `upgradeCode` is not suitable, because it refuses a rollback that
- * affects any calls. The steps are:
+ * Upgrades the cluster to `code` for a rollback. A rollback needs its own check, the query `condition`. The default
+ * check of a typed machine refuses the old code once commands have run after the migration. The steps are:
  * 1. The other workers do a dry run, only to check that they can load `code`. A worker that cannot load `code` would
  *    stop at the code upgrade.
  * 2. The leader uses `code` to run the query `condition` on a copy of the latest state.

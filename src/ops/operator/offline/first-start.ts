@@ -15,7 +15,7 @@ import { type ClusterFile, contactsOf, firstEntry } from '../files/cluster-file.
  * CHANGE_REFUSED in these cases:
  * 1. A scribe reports a newer term or more entries than a new cluster has.
  * 2. A server refuses to answer the question.
- * 3. One of the other scribes does not answer. It and `scribeId` may have formed a quorum that the rest never saw.
+ * 3. Another scribe does not answer. That scribe may be the only one that knows that the cluster has run.
  * 4. The cluster has no other scribe to ask.
  * @param neverStarted The operator's assurance that `scribeId` has never run. It overrides cases 3 and 4.
  */

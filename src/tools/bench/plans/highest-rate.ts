@@ -72,8 +72,7 @@ const keeps = (step: BenchReport, micros: number, percentile: 'p50' | 'p99' = 'p
  * The upper bound lies just above the highest rate at which the median latency met the goal. Beyond that rate the
  * system is overloaded.
  *
- * @param floor The lowest level at which a confirmation missed, or the level of the result if that is lower. The range
- * always starts below this level.
+ * @param floor A level that the range must contain.
  */
 function rangeOfTrials(trials: readonly Trial[], floor: number, p99Micros: number): [low: number, high: number] {
   const levels = (where: (trial: Trial) => boolean): number[] => trials.filter(where).map(({ level }) => level);
@@ -110,8 +109,9 @@ export async function highestRate(search: Search): Promise<Omit<Answer, 'name'>>
   const highestOf = (some: Trial[]) =>
     some.filter((it) => it.isKept).sort((left, right) => right.level - left.level)[0];
   const holds = async (level: number) => (await isKeptAt(level, 0.5)) || (await isKeptAt(level, 0.5));
-  // Phase 1: keep doubling the rate until a level misses twice. Misses below a third of the closed-loop throughput do
-  // not stop the doubling. If no trial has passed by the end, halve the rate from `first` on, until a trial passes.
+  // Phase 1: find a starting point with short trials.
+  // - Double the rate until it misses twice and is at least a third of the closed-loop throughput.
+  // - If no trial has passed, go back to the first rate and halve it until a trial passes.
   const first = Math.max(lowest, levelOf(closedRate / 16));
   for (let at = first; (await holds(at)) || rateAt(at) < closedRate / 3; ) at += DOUBLE;
   for (let at = first - DOUBLE; at >= lowest && highestOf(trials) === undefined; at -= DOUBLE) await holds(at);

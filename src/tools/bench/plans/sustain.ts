@@ -13,7 +13,7 @@ import { commonLimit } from './highest-rate.ts';
 
 /** The load is measured in this many consecutive parts. Each part gets its own bottleneck analysis. */
 const PARTS = 30;
-/** The throughput has dropped if it is below this share of its earlier level. On a shared host, it always varies. */
+/** Throughput counts as dropped below this share of its earlier level. Smaller changes are normal on a shared host. */
 const DROP = 0.7;
 /** A drop must last at least `seconds`, and at least `share` of the run. A snapshot or a stall causes shorter dips. */
 const SHORTEST = { seconds: 3, share: 0.05 };
@@ -56,7 +56,7 @@ export const sustain =
       const parts = [...new Set(during.map(({ part }) => part))].filter((part) => !isKeptUp(part));
       const limits = hardware === null ? [] : parts.map((it) => limitOf(it, hardware));
       const limit = limits.length > 0 ? commonLimit(limits) : null;
-      // `time` selects the part whose thread usage the report shows. Prefer the part in which the bottleneck was found.
+      // An answer refers to one part of the run by that part's start time. Prefer the part that shows the bottleneck.
       const { time } = parts.find((_, at) => limits[at] === limit) ?? during[during.length >> 1]?.part ?? run.steps[0]!;
       const answer = (what: string, unit: Answer['unit'], value: number, all: readonly number[]) => {
         const name = `${what} ${when}: ${settingOf(step)}`;

@@ -30,7 +30,7 @@ const STORE_FAULTS = {
 };
 export type StoreFault = keyof typeof STORE_FAULTS;
 
-/** For each kind of object, how many of the newest ones may be damaged. A restore is most likely to need the newest. */
+/** How many objects of each kind count as recent. Faults hit recent objects, which a restore is most likely to need. */
 const RECENT = { segments: 5, snapshots: 1, parts: 1, dataBlobs: 100 };
 const SHARE_OF_DATA_BLOBS = 0.25;
 

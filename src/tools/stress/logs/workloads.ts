@@ -28,9 +28,8 @@ async function loadStreams(): Promise<OpenWorkload> {
 const REST_MILLIS = 250;
 
 /**
- * Opens a workload that makes sure that the stress run also tests flushing, since otherwise all records might stay in
- * memory. The workload writes nothing, and only watches the data blobs into which the named logs are flushed. Its
- * `served`, which the run awaits between faults, resolves only when a new data blob has appeared.
+ * Forces the stress run to test flushing. Without this workload, all records might stay in memory. The workload writes
+ * nothing. It only makes the run wait between faults until a new data blob has appeared.
  */
 async function watchFlushing({ target }: WorkloadContext): Promise<Workload> {
   const client = await Client.connect({ workers: target.workers, tls: target.tls });
