@@ -491,7 +491,7 @@ export class WorkerNode implements LogService {
   /** Stops the worker as in a crash, without a restart. After a failed assertion, its memory cannot be trusted. */
   #assertionFailed(error: Error): void {
     this.#fail(error);
-    this.#log.error({ error: error.message, stack: error.stack }, 'an assertion failed; this worker is stopping');
+    this.#log.error({ error: error.message, stack: error.stack }, 'an assertion failed; this worker stops');
     this.kill().catch(() => {}); // an error is not lost: `stop` returns the same promise to its caller
     this.#current?.driver?.stop(); // `kill` is asynchronous, and the protocol must not take another step
   }
