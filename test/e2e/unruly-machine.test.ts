@@ -109,5 +109,5 @@ test('M14: a worker whose state differs stops, and `status` says after which ent
     assert.ok(Number(found) > index);
     const { code, stdout, stderr } = await scriptorium('status', '--cluster', cluster.clusterFile);
     assert.equal(code, 5, stderr);
-    assert.match(stdout, /do\s+not\s+give\s+what\s+the\s+state\s+hash/);
+    assert.match(stdout, /does\s+not\s+reproduce\s+the\s+state\s+hash/);
   }));
