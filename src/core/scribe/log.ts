@@ -76,7 +76,7 @@ export class ScribeLog {
   }
 
   /**
-   * True if no journal write is in progress. The scribe grants a vote only then, so that the log by which it judges the
+   * True if no journal write is in progress. The scribe grants a vote only then, so that the log by which it checks the
    * candidate is the log on its disk (R4).
    */
   get drained(): boolean {

@@ -27,7 +27,8 @@ export const version = ${version};
 export { release };
 export default function create(settings) {
   const store = createStore(settings);
-  const [snapshot, restore] = [store.snapshot.bind(store), store.restore.bind(store)];
+  const snapshot = store.snapshot.bind(store);
+  const restore = store.restore.bind(store);
   return Object.assign(store, {
     *snapshot() {
       yield Buffer.from('${SNAPSHOT_MARK.toString('hex')}', 'hex');

@@ -35,7 +35,7 @@ export function dropIn(values: readonly number[]): number | null {
   }
   const bound = DROP * (median(values.slice(0, best.at)) ?? 0);
   const after = values.slice(best.at);
-  // Judge the time after the drop by its mean, not its median, because a throttled disk may still let bursts through.
+  // Measure the time after the drop by its mean, not its median, because a throttled disk may still let bursts through.
   // The mean of the last quarter of that time must be low too. Otherwise the drop was only a temporary dip.
   return [after, after.slice(-Math.ceil(after.length / 4))].every((part) => mean(part) < bound) ? best.at : null;
 }
