@@ -1,6 +1,6 @@
 // The entry point of the native addon. Initialize() lists everything that the addon exports, and
-// src/base/addon/addon.ts declares the types. The code in this folder only checks arguments, converts values and moves
-// results between threads. The work is done by the engine in the other folders of native/, which does not use Node.
+// src/base/addon/addon.ts declares the types. The code in this folder mostly checks arguments, converts values and
+// moves results between threads. The storage engine is in the other folders of native/, and does not use Node.
 //
 // This file has the exported functions. The classes and their helpers are in:
 //   addon_journal.h  NativeJournal, an open journal with its fast path

@@ -1,5 +1,6 @@
-// Status and Result, with which the storage engine reports errors in place of exceptions. Each code has an entry in
-// src/base/errors.ts. A message is one line, names the file and any offset, and never contains log data.
+// Status and Result, with which the storage engine reports errors in place of exceptions. Each error code has an entry
+// in src/base/errors.ts, except STILL_WRITTEN, which src/storage/late-writes.ts handles. A message is one line, names
+// the file and any offset, and never contains log data.
 #ifndef SCRIPTORIUM_STATUS_H_
 #define SCRIPTORIUM_STATUS_H_
 

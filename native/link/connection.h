@@ -39,9 +39,9 @@ class Connection {
   std::string tls_failure();
   uint64_t received_bytes() const { return received_bytes_; }
 
-  // Sends a frame directly from `payload`. Only the bytes that the kernel does not accept immediately are copied to the
-  // outbox. If a binary frame would make the outbox exceed its limit, aborts the connection and returns false. After a
-  // close frame, all further frames are dropped.
+  // Sends a frame. Without TLS, only the bytes that the kernel does not accept immediately are copied to the outbox. If
+  // a binary frame would make the outbox exceed its limit, aborts the connection and returns false. After a close
+  // frame, all further frames are dropped.
   bool Send(Opcode opcode, std::span<const uint8_t> payload);
   // Sends bytes without a frame header. This is for the HTTP response to the upgrade request.
   void SendRaw(std::span<const uint8_t> bytes);

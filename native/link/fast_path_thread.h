@@ -4,8 +4,8 @@
 // refuses, the thread stops reading and hands the link back. The refused frame stays in the link's input buffer for the
 // event loop to read, so no frame is lost or reordered.
 //
-// `mutex_` guards the state of the grant. It is never held while a disk write is submitted or awaited. So a stalled
-// disk does not delay Revoke(), which the scribe must call before it can vote. Locks are taken in this order:
+// `mutex_` guards the state of the grant. It is never held while a block write is submitted or awaited. So a stalled
+// write does not delay Revoke(), which the scribe must call before it can vote. Locks are taken in this order:
 //   1. GroupCommit's disk mutex
 //   2. `mutex_`
 //   3. either the journal's mutexes for appending, or the connection's mutex

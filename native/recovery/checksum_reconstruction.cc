@@ -184,7 +184,8 @@ Result<std::optional<VerifiedBlock>> VerifyBlock(SegmentScanner& scanner, uint32
   Result<std::optional<VerifiedBlock>> verified = Reconstruct(scanner, offset, expected, prior, next);
   if (!verified.ok() || !verified.value() || later.value().durable) return verified;
   const BlockHeader& header = verified.value()->header;
-  // A segment is begun only when all earlier blocks are durable. The next segment exists, so this block was durable.
+  // The writer puts a block into a segment only when all blocks of earlier segments are durable. So this block was
+  // durable if the next segment's first block continues it. The mere existence of the next segment proves nothing.
   if (follows && successor->previous_crc == header.header_crc) return verified;
   // Nothing shows that the block was durable, so it may be torn: some of its sectors may never have been written. Such
   // sectors still have the file's prior content. But a written sector can equal the prior content by coincidence.

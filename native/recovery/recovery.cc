@@ -362,8 +362,10 @@ Status Recovery::CheckTail() {
     } else if (!status.ok()) {
       return status;
     }
-    // The next block goes to the next segment in three cases: this segment is full, its alignment is smaller than the
-    // disk needs, or it holds a torn write, whose remains could be mistaken for part of a new block.
+    // The next block goes to the next segment in three cases:
+    // - This segment takes no more blocks, because its footer has begun or its base is incomplete.
+    // - Its alignment is smaller than the disk needs.
+    // - It holds a torn write, whose remains could be mistaken for part of a new block.
     const bool full = at == current_ && result_.report.blocks > 0 && !open_;
     if (!untouched || full || header.alignment < options_.alignment) {
       result_.report.torn = result_.report.torn || !untouched;

@@ -1,6 +1,6 @@
-// Inspects a journal's directory without writing to it, even while a process has the journal open. Inspection reads all
-// blocks and lists every damaged batch. It can find damage that opening the journal misses, because opening reads only
-// the footer of each full segment.
+// Inspects a journal's directory without writing to it. Inspection reads all blocks and lists every damaged batch. It
+// can find damage that opening the journal misses, because opening reads only the footer of each full segment. Another
+// process may have the journal open, but a write in progress can then look like damage.
 //
 // This folder holds the native parts of the operator's commands. Its other files repair a directory (offline_repair.h,
 // trailing_data.h) and measure a disk (probe_disk.h).

@@ -7,8 +7,8 @@
 // idle journal needs no new segment.
 //
 // A segment always keeps room for the footer and one seal record (group_commit.h). The last bytes before that room are
-// the segment's reserve. Until the next segment has its disk space, only small records, such as votes and truncations,
-// may use the reserve.
+// the segment's reserve. Until the next segment has its disk space, new batches may not use the reserve. Small records,
+// such as votes and truncations, may use all of it, and batches that compaction moves may use half.
 #ifndef SCRIPTORIUM_BLOCK_STREAM_H_
 #define SCRIPTORIUM_BLOCK_STREAM_H_
 
@@ -64,7 +64,7 @@ class BlockStream {
     size_t bytes;             // Size of the record, plus any records that were added first to begin a new segment.
   };
 
-  // Only a block with a single large record can exceed `max_block_bytes`.
+  // Only a block that begins with a large record, or with a large group of records, can exceed `max_block_bytes`.
   BlockStream(size_t max_block_bytes, const Start& start, SegmentStore& segments, BaseSource base);
 
   // Changes the maximum block size. The block that is open now keeps its old limit.

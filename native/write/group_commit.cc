@@ -536,7 +536,8 @@ void GroupCommit::OnPrepared() {
   work_.notify_one();
 }
 
-// Waits for a new record. Returns true if none arrives within kSealAfter. After a seal, waits without a timeout.
+// Sleeps until woken. Returns true if kSealAfter passes first. After a seal, sleeps without a timeout. With kCaller,
+// only the first record after a seal wakes the thread, so the caller must check whether records have arrived.
 bool GroupCommit::IdleFor(std::unique_lock<std::mutex>& lock) {
   thread_waits_ = true;
   bool idle = false;

@@ -151,8 +151,8 @@ class GroupCommit {
     const std::lock_guard lock(mutex_);
     return stream_.base_bytes();
   }
-  // Begins a new segment. The segment's first block holds the state of all sublogs. That block also proves to recovery
-  // that all earlier blocks are durable (see "Order" above).
+  // Appends the base records, which hold the state of all sublogs, if the current segment is still empty. Their first
+  // block also proves to recovery that all earlier blocks are durable (see "Order" above).
   void BeginSegment();
   // Submits waiting blocks and handles completed writes. Returns false if there was nothing to do. With kThread, only
   // the background thread may call this.

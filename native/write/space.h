@@ -35,8 +35,8 @@ class Space {
   Clock::time_point next_try_;
 };
 
-// Returns the size of a segment's reserve: its last bytes, which only votes, truncations and other small records may
-// use until the next segment has its disk space. `capacity` is the number of bytes that the segment has for blocks.
+// Returns the size of a segment's reserve: its last bytes, which new batches may not use until the next segment has its
+// disk space. It is kept for votes and truncations. `capacity` is the number of bytes that a segment has for blocks.
 uint64_t ReservedBytes(uint64_t capacity, uint32_t alignment);
 
 }  // namespace scriptorium

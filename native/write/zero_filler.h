@@ -42,7 +42,7 @@ class ZeroFiller {
   void AwaitPiece();
   // Call this for each durable block. Small blocks add to the budget of zeros.
   void Count(uint32_t block_bytes);
-  // Writes one piece, or returns false if no piece is due. Only the segment store's background thread calls this.
+  // Writes one piece, or returns false if no piece is due. Only the journal's background work calls this.
   bool Step();
 
  private:

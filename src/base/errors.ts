@@ -297,7 +297,7 @@ export interface InputIssue {
   readonly path: readonly (string | number)[];
 }
 
-/** The only error class of this package. `cause` holds the original error of the operating system or a peer. */
+/** The error class for all codes in `ERRORS`. `cause` holds the original error of the operating system or a peer. */
 export class ScriptoriumError extends Error {
   /** Identifies the kind of failure. Match on this field, because messages may change. */
   readonly code: ErrorCode;

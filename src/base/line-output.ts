@@ -91,7 +91,7 @@ function makeNonBlocking(descriptor: number): void {
     // Node.js makes a descriptor non-blocking when it creates a Socket for it. This is the socket's only purpose.
     sockets.push({ descriptor, socket: new Socket({ fd: descriptor, readable: false, writable: true }) });
   } catch {
-    // This output is neither a socket, a pipe nor a terminal. Use it unchanged, although writing to it may block.
+    // This output is neither a socket nor a pipe. Use it unchanged, although writing to it may block.
   }
 }
 

@@ -30,9 +30,9 @@ export const print = (text: string): void => {
 };
 
 /**
- * Makes standard output and standard error discard text instead of blocking when their pipe is full. Use this in
- * commands that run a server, because a stalled reader of the output must not stop the server. All other commands block
- * as usual, so that no text is lost with `| less`.
+ * Keeps standard output and standard error from blocking when their pipe is full. Up to 1 MiB of text then waits in
+ * memory, and further text is dropped. Use this in commands that run a server, because a stalled reader of the output
+ * must not stop the server. All other commands block as usual, so that no text is lost with `| less`.
  */
 export function printWithoutWaiting(): void {
   for (const [stream, descriptor] of [[process.stdout, 1] as const, [process.stderr, 2] as const]) {

@@ -97,7 +97,8 @@ export interface Append {
   readonly round: number;
   /**
    * If true, the follower replies immediately, without waiting until the batches are durable. The leader needs such a
-   * reply for a read, or to find where the logs diverge. A learner replies to an empty append only if `echo` is true.
+   * reply for a read, or to find where the logs diverge. If `echo` is false, a learner replies to an empty append only
+   * to report that the logs differ.
    */
   readonly echo: boolean;
   /** Requests a lease: the scribe must vote for no other worker for this many milliseconds (R22). 0 requests none. */
@@ -111,7 +112,7 @@ export interface AppendReply {
   readonly term: Term;
   /** The incarnation of the leader that this reply is for. */
   readonly incarnation: Incarnation;
-  /** From a scribe: its last durable entry that is also in the leader's log (R14). From a learner: its last entry. */
+  /** The follower's last entry that is known to be in the leader's log too. On a scribe, it must be durable (R14). */
   readonly durable: EntryId;
   /** If the logs differ: the last entry that leader and follower may share. The leader resends all later ones (R18). */
   readonly conflict: EntryId | null;

@@ -39,7 +39,7 @@ export const FIRST_TERM: Term = 1;
 
 /**
  * What the entries of a batch are.
- * - `noop`: the first entry of a leader's term.
+ * - `noop`: the first entry of a leader's term, or the entries of an index jump after a restore.
  * - `command`: commands for the state machine.
  * - `configuration`: the scribes and their quorums.
  * - `skip`: an operator's order to all state machines not to apply a certain earlier entry (R33).
@@ -68,8 +68,8 @@ export interface DataBlobRange {
 }
 
 /**
- * True for the kinds of batch that carry the clients' load. A batch of any other kind is a single entry for the
- * cluster's own use.
+ * True for the kinds of batch that carry the clients' load. A batch of any other kind is for the cluster's own use, and
+ * stores a single entry. In a no-op batch, that entry may stand for many indexes.
  */
 export const isLoad = (kind: BatchKind): boolean => kind === 'command' || kind === 'synthetic' || isBulk(kind);
 

@@ -289,7 +289,8 @@ export class Servers {
     // could be such a member, started without its peers by mistake. `form` then waits for as long as servers of an
     // existing cluster keep connecting.
     //
-    // In a process without a worker, the operator can skip the wait by listing the scribe as its own peer.
+    // In a process without a worker, the operator can skip the wait by listing the scribe as its own peer. The wait
+    // might otherwise never end: separate workers of the lost cluster keep connecting until the scribe has a new one.
     const isAlone = (this.#plan.worker === null ? this.#plan.peers : peering.others).length === 0;
     const mayBeMissed = given !== undefined && isAlone && peering.secret !== null;
     let formatted = await readVolume(role);

@@ -19,7 +19,7 @@ import { type Change, type DamagedRange, type SublogState, TERM } from './journa
 const FIRST_HIDDEN_SUBLOG = 2 ** 52;
 /** A snapshot is written in batches of about this size, so that appends to other logs never wait long behind it. */
 const BATCH_BYTES = 256 * 1024;
-/** Size of a hidden log's value: u8 version, u64 index of the snapshot's last entry, u64 bytes in the snapshot. */
+/** Size of a hidden log's value: u8 version, u64 index of the last piece in the hidden log, u64 bytes of all pieces. */
 const VALUE_BYTES = 17;
 const VERSION = 1;
 

@@ -45,8 +45,8 @@ export class SnapshotHeadroom {
    * Throws NO_SPACE if a snapshot that has written `writtenBytes` so far must be abandoned.
    *
    * A snapshot that is no larger than one segment is normally not checked. Saving a snapshot is how the user frees
-   * space, so a small one must succeed even on a nearly full disk. But once a snapshot has been refused, snapshots of
-   * every size are checked until there is enough space again.
+   * space, so a small one must succeed even on a nearly full disk. But once a snapshot has been refused, every batch
+   * after a snapshot's first batch is checked, until there is enough space again.
    */
   async check(writtenBytes: number): Promise<void> {
     if (writtenBytes <= (this.#wasShort ? 0 : this.#journal.stats().segmentBytes)) return;

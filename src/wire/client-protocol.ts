@@ -1,7 +1,7 @@
 /**
  * The requests that clients send to servers, and their replies. Each request has a number, which its reply repeats.
- * Scribes answer requests for blobs (blob-protocol.ts), for their status and for measurements. Workers answer all
- * requests except those for blobs.
+ * Scribes answer requests for blobs (blob-protocol.ts), for their status, for measurements and for settings. Workers
+ * answer all requests except those for blobs and for measurements of a disk.
  *
  * A client sends commands already encoded as log entries, so the leader need not encode them.
  */

@@ -195,8 +195,8 @@ export class CommitBarrier {
     const releases = this.#releases;
     const mark = this.#marks.shift() ?? null;
     this.#releases = [];
-    // A mark gets a separate round without replies. The replies may depend on writes beyond `marked.offset`, so the
-    // replies must wait for the next round.
+    // A mark gets a separate round without replies. The server may hand out a copy that it began before these replies
+    // arrived. The replies may therefore depend on writes beyond `marked.offset`, and must wait for the next round.
     const marked = mark === null ? null : await mark.make(this.#cut);
     if (marked !== null) await this.#begin(marked.offset, [], mark, marked.stateHash);
     await this.#begin(await this.#options.askOffset(), releases, null);

@@ -392,8 +392,8 @@ class Feeds {
       this.#store.renew(log, stream, waiter),
     ]);
     checkContinuation(stream, page, last.end);
-    // A log that was not created over HTTP, such as one for events or dead letters, has no content type until its first
-    // record is appended. So read the description again when the first record arrives.
+    // A log that was not created over HTTP starts with the default content type. A first event or dead letter changes
+    // the type to JSON. So read the description again when the first record arrives.
     const now = last.end === 1 && page.records.length > 0 ? await this.#store.describe(log, waiter) : stream;
     return new Chunk(typeof now !== 'string' && now.id === stream.id ? now : stream, page, LIVE_CHUNK_BYTES);
   }

@@ -1,7 +1,7 @@
 /**
  * Loads the native addon (the C++ code in native/) and declares its classes and functions for TypeScript. The addon
- * checks all arguments, and throws plain errors whose `code` is listed in errors.ts. To use a journal, import
- * src/storage/journal.ts, which wraps and documents `NativeJournal`.
+ * checks all arguments, and throws plain errors whose `code` is STILL_WRITTEN or is listed in errors.ts. To use a
+ * journal, import src/storage/journal.ts, which wraps and documents `NativeJournal`.
  *
  * This file can be imported even without the native binary, so that a client runs on any system. The few functions that
  * a client needs, such as checksums, then fall back to JavaScript.

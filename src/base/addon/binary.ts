@@ -17,7 +17,8 @@ interface DenoGlobal {
 function obstacle(): string | null {
   if (process.platform !== 'linux') return `it needs Linux, and this is ${process.platform}`;
   // The binary cannot be found if a bundler has packed this file into a bundle. `import.meta.url` is then undefined
-  // (in a CommonJS bundle), or is the URL of the bundle.
+  // (in a CommonJS bundle), or is the URL of the bundle. A path relative to the bundle could lead to another package's
+  // binary, which must not be loaded.
   if (!String(import.meta.url).includes('/base/addon/binary.js'))
     return 'it cannot be bundled; tell the bundler that the package `scriptorium` is external';
   // Without the permission, Deno would prompt for it on loading, even in a program that needs only the client.

@@ -190,8 +190,8 @@ export class ScribeCore {
 
   /**
    * The leader whose appends the fast path may handle until the next step, or null if the fast path must not run. The
-   * log must already end with an entry of the leader's term, because the fast path cannot begin a new term. The scribe
-   * must also have no other work, such as a vote request, a fetch or a repair.
+   * last entry, the last durable entry and the last committed entry must all have the leader's term, because the fast
+   * path tracks only indexes. The scribe must also have no other work, such as a vote request, a fetch or a repair.
    */
   get fastPathLeader(): Readonly<Leader> | null {
     const { leader } = this.#currentLeader;
@@ -580,7 +580,8 @@ export class ScribeCore {
    */
   #agreed(leader: Leader): EntryId {
     const { terms, durableTail } = this.#log;
-    // After a snapshot, the log may start beyond `leader.matched`. Even then, acknowledge only up to `leader.matched`.
+    // After a snapshot, the log may start beyond `leader.matched`. Even then, acknowledge only up to `leader.matched`,
+    // because the scribe does not know yet whether the leader's log contains the rest of the snapshot's entries.
     if (leader.matched.index < terms.base.index) return leader.matched;
     const held = Math.min(leader.matched.index, durableTail.index);
     const lost = this.#repair.firstIn(this.#commit.index + 1, held);

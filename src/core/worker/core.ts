@@ -492,7 +492,7 @@ export class WorkerCore {
     this.#following.stop();
     this.#state.term = term;
     this.#state.halted = null;
-    this.#state.leader = null; // this worker has a quorum, so any report of a leader in a later term was false (P26)
+    this.#state.leader = null; // a reported leader of a later term may be false (P26); a real one will depose this one
     this.#state.hearLeader({ identity: this.#state.identity, term });
     this.#electionTiming.leaderSeen(term, true);
     this.#enter('leader');

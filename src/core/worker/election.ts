@@ -11,9 +11,9 @@
  * If the worker's log is up to date, an election takes two round trips and one fsync. Safety rests on the votes alone:
  * each is a durable promise of one scribe to one incarnation in one term (R1, R3).
  *
- * A faulty scribe may report an absurdly high term (P26). So the election goes by the "settled" term instead of the
- * highest one. To find it, sort the answers by term, and count from the lowest until they form a quorum. The term of
- * the last answer counted is the settled term. If three scribes report 7, 8 and 2^50, it is 8.
+ * A faulty scribe may report an absurdly high term (P26). So the election ignores terms that are more than
+ * MAX_TERM_JUMP above the "settled" term. To find that term, sort the answers by term, and count from the lowest until
+ * they form a quorum. The last answer counted has the settled term. If three scribes report 7, 8 and 2^50, it is 8.
  */
 
 import { assert } from '../assert.ts';

@@ -208,8 +208,8 @@ export class Leadership {
   }
 
   /**
-   * Does the periodic work, such as sending heartbeats. Returns false if no commit quorum has answered within an
-   * election timeout. The worker must then stop leading (R8).
+   * Does the periodic work, such as sending heartbeats. Returns false if no commit quorum has answered within the
+   * maximum election timeout, which is twice the configured one. The worker must then stop leading (R8).
    */
   tick(): boolean {
     const { now, options, configuration } = this.#state;

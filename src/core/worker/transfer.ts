@@ -110,7 +110,7 @@ export class Transfer {
     this.#end('kept', 'the other worker did not take over in time; this one remains the leader');
   }
 
-  /** Reports a pending transfer as done. Called when this worker stops leading. */
+  /** Reports a pending transfer as done. Called when this worker stops leading, or halts as leader (R31). */
   resign(): void {
     this.#end('done', '');
   }

@@ -46,7 +46,8 @@ export function fromNode(converted: Request, resolve: Resolve, connection: NodeC
     // The path comes from the raw request, because that is the path that the application's middleware has checked. The
     // URL of `converted` may have another path, because `..` is already resolved in it.
     head: headOf(raw),
-    // Copy `raw.headers`, so that a header that a middleware has removed does not reappear in `request`.
+    // Use `raw.headers` and not `head.headers`, which come from `rawHeaders`. A middleware may have removed a header
+    // that no client may set, and the application's access checks must not see that header.
     request: {
       raw,
       headers: Object.fromEntries(Object.entries(raw.headers).map(([name, value]) => [name, value?.toString()])),

@@ -54,8 +54,8 @@ import type { Link, LinkHandlers, Listener, Transport } from './transport/transp
 const MAX_OUTBOX_BYTES = 8 * MAX_FRAME_BYTES;
 const MAX_ACCEPTED_LINKS = 1024;
 /**
- * A connection counts as a link only after its handshake. For every eight links that the port allows, it allows one
- * extra connection that is still in its handshake.
+ * A connection counts as a link only after its upgrade to WebSocket. For every eight links that the port allows, it
+ * allows one extra connection that has not been upgraded yet.
  */
 const UNAUTHENTICATED_SHARE = 1 / 8;
 /** Our own WebSocket close code, for a link that is closed because another link reaches the same peer. */

@@ -23,7 +23,7 @@ export type PeerRole = 'scribe' | 'worker';
 type Sender = PeerRole | 'reader';
 type Roles = readonly CertifiedRole[];
 
-/** Roles that may administer the cluster. Workers are included, because they forward the requests of operators. */
+/** Roles that may administer the cluster. Workers are included: they store blobs, and forward operators' requests. */
 const OPERATORS: Roles = ['admin', 'worker'];
 const USERS: Roles = [...OPERATORS, 'client'];
 /** Includes scribes, because a scribe fetches missing snapshots and bundles from other scribes. */

@@ -322,7 +322,7 @@ class ClusterReader {
    * is never hopeless.
    */
   #watch(address: string, end: Index, visit: AbortController): void {
-    /** The highest commit index of another scribe at the previous poll; 0 if no other scribe has the next entry. */
+    /** The highest commit index of another scribe at the previous poll; 0 if only this scribe had the next entry. */
     let elsewhere: Index = 0;
     const poll = async (): Promise<void> => {
       const waitedMillis = systemClock.now() - this.#waitsSince;

@@ -171,7 +171,8 @@ export async function listObjects(
 
 /**
  * Call this before concluding that an object does not exist. Throws unless at least half of the scribes have answered.
- * If a majority has stored the object, then any half of the scribes includes one that has it.
+ * If a majority has stored the object, then any half of the scribes includes one that has it. With a commit quorum
+ * below a majority, the scribes that answer may all lack a stored object.
  */
 export function checkAbsence({ answers, failed, asked }: Listings): void {
   if (answers.length === 0 || 2 * answers.length < asked)
@@ -212,8 +213,8 @@ const suspects = new Map<ObjectId, number>();
 
 /**
  * Yields the pieces of an object, and checks its hash. Throws as `readPiece` and `checkedPieces` do. Pieces normally
- * come from several sources, so a wrong hash does not show which copy is bad. After a wrong hash, each further call for
- * that object therefore reads from a single source, and a different source each time.
+ * come from several sources, so a wrong hash does not show which copy is bad. After a wrong hash, the next calls for
+ * that object therefore read from one source each, until a call succeeds or every source has been tried.
  */
 export async function* piecesOfObject(
   sources: readonly BlobSource[],

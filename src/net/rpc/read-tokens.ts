@@ -19,8 +19,8 @@ import { ask, askAny, askQuorum, type Peer, Peers } from './peers.ts';
 /**
  * Age limits for a scribe's key on a worker, in milliseconds:
  * - `renewed`: at this age, the worker fetches the key again.
- * - `used`: at this age, the worker stops signing with the key. Scribes accept a key for 30 s, so a client still has
- *   time to use a token that was signed at the last moment.
+ * - `used`: at this age, the worker stops signing with the key. A scribe accepts a key for at least 30 s after handing
+ *   it out, so a client still has time to use a token that was signed at the last moment.
  */
 const KEY_MILLIS = { renewed: 5000, used: 15_000 };
 

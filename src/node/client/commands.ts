@@ -49,7 +49,7 @@ export function checkCommands(commands: readonly Uint8Array[]): number {
   return bytes;
 }
 
-/** Throws TOO_LARGE for an oversized query. If sent, the query would make the worker close the link to this client. */
+/** Throws TOO_LARGE for an oversized query. A query larger than a frame would make the worker close the link. */
 export function checkQuery(query: Uint8Array): void {
   checkBytes('a query', query);
   const { length } = query;

@@ -28,8 +28,8 @@ const DIAL_ROUND_TRIPS = 4;
 export interface LeaderFinderOptions extends Omit<ConnectionOptions, 'address' | 'toldOfWorkers' | keyof Access> {
   readonly access: Access;
   /**
-   * If true, the client learns the addresses of other workers. If false, the client uses only the given addresses, and
-   * gives up sooner on an attempt to connect.
+   * If true, the client learns the addresses of other workers. If false, the client uses only the given addresses and
+   * the leader that a worker names, and gives up sooner on an attempt to connect.
    */
   readonly discover: boolean;
   /** Runs before each attempt to connect. If it rejects, the attempt fails with that error. */

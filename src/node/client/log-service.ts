@@ -39,7 +39,8 @@ export interface LogService {
    * Appends one command of at most 1 MiB. Resolves when a quorum of scribes has fsynced it and the state machine has
    * applied it. Commands that are proposed in one tick with equal options are sent together, which is much faster.
    *
-   * Results have two size limits:
+   * Results have three size limits:
+   * - 4 MiB for one result;
    * - 8 MiB in total for the commands that one caller sends together;
    * - 16 MiB in total for one batch of the log, which may hold the commands of several callers.
    * @example const { index, result } = await client.propose(Buffer.from('add 5'), { deadlineMillis: 2000 });

@@ -80,7 +80,8 @@ async function bundleSource(entry: string, onPath?: (path: string) => void): Pro
     //    `checkHostAccess` can find those uses.
     // 2. In a uniform layout, and without the marks.
     //
-    // Do not extend this reprinting to byte-level machines. Their hashes must stay as existing logs have recorded them.
+    // Do not extend this reprinting to byte-level machines. Their hashes must stay as existing logs have recorded them,
+    // because a machine without snapshots cannot be deployed again under a new hash.
     const dense = await printAgain(esbuild, joined.text, joined.map, {
       minifyWhitespace: true,
       define: MARK_HOST_GLOBALS,

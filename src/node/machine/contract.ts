@@ -84,8 +84,8 @@ export interface StateMachine {
   readonly requiredServices?: readonly string[];
   /**
    * Returns information for the services in `requiredServices`, keyed by service name. Examples are the next deadline,
-   * or the keys that have changed since the last call. Keep the report small, because it is copied to the main thread
-   * by structured cloning.
+   * or the keys that have changed since the last call. Keep the report small, because it is copied to the worker's
+   * thread by structured cloning. Without `requiredServices`, this method is never called.
    *
    * Called after each group of applied entries, and before a service starts. These moments differ between workers, so
    * the results of commands must not depend on when this method was called.

@@ -368,8 +368,8 @@ export class MachineHost {
 
   /**
    * Carries out the code upgrade in the log entry `index`: loads the new code, and passes the current state to it. Does
-   * nothing if another upgrade has already replaced the old code. Do not call `apply` until this call has ended.
-   * Calling `read` is allowed.
+   * nothing if another upgrade has already replaced the old code. All earlier calls of `apply` must have ended. Do not
+   * call `apply` again until this call has ended. Calling `read` is allowed.
    *
    * If `command.replays` is set, the new code must rebuild the state from the log instead:
    * 1. This call adds the upgrade to the worker's list `library.standIns`, and rejects.

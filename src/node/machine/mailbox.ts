@@ -1,7 +1,7 @@
 /**
  * Carries tasks to the state machine's thread. That thread blocks in `Atomics.wait` instead of running its event loop.
- * This has two benefits: a task wakes the thread within microseconds, and a timer that the state machine sets can never
- * fire (M13). The sender posts a message, and then increments a counter in shared memory to wake the thread.
+ * This has two benefits: a task wakes the thread within microseconds, and no timer of the state machine fires while the
+ * thread waits (M13). The sender posts a message, and then increments a counter in shared memory to wake the thread.
  */
 import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 

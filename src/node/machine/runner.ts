@@ -36,8 +36,8 @@ import type { ApplyOutcome, ApplyTask, PlacedBatch, ReadOutcome, ReadTask, Repor
 import { ThrownErrors } from './thrown-errors.ts';
 
 /**
- * The runner stops answering a task's queries when the answers reach this size. `MachineHost` then sends the remaining
- * queries again.
+ * The runner stops answering a task's queries when the answers reach this size. The caller of `MachineHost.read` must
+ * then send the remaining queries again.
  */
 const ENOUGH_ANSWER_BYTES = 16 * 1024 * 1024;
 

@@ -67,7 +67,8 @@ interface Session {
  * What to do with a call:
  * - `apply`: the call is new.
  * - a `KeptAnswer`: the call has taken effect before, so repeat this answer.
- * - `expired`: refuse the call, because its session was forgotten. The call may or may not have taken effect.
+ * - `expired`: refuse the call, because its session was forgotten, or its number is beyond MAX_SPAN. The call of a
+ *   forgotten session may or may not have taken effect.
  */
 export type Verdict = 'apply' | 'expired' | KeptAnswer;
 

@@ -2,8 +2,8 @@
  * Protects a scribe's protocol core from a full disk (S27). The core assumes that every write succeeds. So the driver
  * (driver.ts) lets a message reach the core only if the journal has room for the records that the message may cause.
  *
- * After one append was refused, later appends are refused too until the journal has room for a new segment. Otherwise a
- * smaller append might fit, and would leave a gap in the log.
+ * After one append was refused, later appends are refused too while the journal reports a shortage. A smaller append
+ * might fit, but cannot be stored without the entries before it. Appends that may use the headroom are still tried.
  *
  * A write can still fail for lack of space, although its message passed the check. The record then waits in a queue,
  * and is written before any later record.
@@ -24,7 +24,10 @@ export type Verdict = 'whole' | 'unstored' | 'lost';
 
 /** What the queue needs to know about the journal's free space. */
 export interface FreeSpace {
-  /** The bytes that commands must leave free. They are needed for the snapshot that will replace old entries. */
+  /**
+   * The bytes that commands must leave free in the journal, for a new leader's first entry and for membership changes.
+   * retention/log-start.ts raises the value to make commands wait while the next snapshot has no room.
+   */
   readonly headroomBytes?: number;
   /**
    * True if the journal has room for `batches` batches with a total size of `bytes`. With 0 batches, true if it has

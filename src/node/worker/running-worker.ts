@@ -31,7 +31,10 @@ export interface RunningWorker {
   readonly alarms: Alarms;
   /** Returns the addresses of the other workers; empty unless this worker leads. */
   learners(): readonly string[];
-  /** Writes a state hash to the log, and transfers leadership to the worker `to`. Resolves with true on success. */
+  /**
+   * Transfers leadership to the worker `to`, and resolves with true on success. With a state machine, any state hash
+   * that is due is logged first, and the transfer may be refused: see `StateHashWriter.transferLeadership`.
+   */
   transferLeadership(to: Incarnation): Promise<boolean>;
   /** Changes the cluster's configuration, with the same checks as for a client's request. */
   changeMembers(change: MembershipChange): Promise<void>;

@@ -35,7 +35,7 @@ export interface Service {
    * Otherwise return the reason why not. Those commands and all later ones then wait until `worker.resumeWrites` is
    * called. If a command reaches its deadline while it waits, it fails with DEADLINE_BEFORE_SEND and that reason.
    *
-   * Commands that were proposed with the option `evenIfFull` bypass this hook.
+   * Commands that were proposed with the option `evenIfFull` bypass this hook, unless they have an out-of-line value.
    *
    * The hook may admit many commands before the service sees their effect in `applied`. So enforce any hard limit in
    * the state machine.

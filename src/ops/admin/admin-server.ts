@@ -1,7 +1,8 @@
 /**
  * The admin server: an HTTP port from which operators, Prometheus and Kubernetes read the health of a scribe, a worker
  * or a node. It runs in the process of that server, and is opened by `--admin` or `serveAdmin`. This file listens and
- * decides who may read a page. With TLS, every page but `/livez` and `/readyz` needs a certificate of the cluster.
+ * decides who may read a page. With TLS, every page but `/livez` and `/readyz` needs a certificate of the cluster. On a
+ * loopback address, the admin server never uses TLS and needs no certificate.
  *
  * The other files of this folder:
  * - nodes.ts adapts a scribe, a worker or a node to the interface `Answers`, which supplies the data of the pages.

@@ -23,8 +23,8 @@ const SERVER = rule(
 
 /**
  * Serves a worker's admin pages over HTTP, as the flag `--admin` does: `/metrics`, `/livez`, `/readyz`, `/status` and
- * the dashboard. On an address other than loopback it uses the worker's TLS settings, and every page but `/livez` and
- * `/readyz` needs a client certificate. Close the admin server before you stop the worker.
+ * the dashboard. If the worker has TLS and the address is not loopback, every page but `/livez` and `/readyz` needs a
+ * client certificate. Otherwise no page needs one. Close the admin server before you stop the worker.
  * @example const admin = await serveAdmin(worker, { host: '127.0.0.1', port: 9100 });
  * @throws BAD_OPTION, PORT_IN_USE.
  */

@@ -41,8 +41,8 @@ export async function checkOwnership(peering: Peering, localVolume: LocalVolume,
  * Checks that a scribe with a new address is not a copy of a running scribe. Waits until every peer has shown that it
  * is a different scribe, and rejects with WRONG_IDENTITY if a peer is the same scribe.
  *
- * The scribe answers queries itself while it queries the peers. So if two copies start at the same time, at least one
- * of them detects the other.
+ * The scribe begins to answer queries before it queries the peers. So if two copies start at the same time and list
+ * each other as peers, at least one of them detects the other.
  *
  * @param former This scribe's entry in the stored list of members, which has its old address.
  */

@@ -93,7 +93,7 @@ export class KeptSegments {
 
   /**
    * Reads the segments' index files, without changing anything on the disk.
-   * @param names The names of the files in the folder.
+   * @param names The names of the files in the folder `blobs` and in the journal's directory.
    * @param takes Is called for each saved run, and returns whether the run is still needed.
    */
   async load(names: readonly string[], takes: (run: Run) => boolean): Promise<void> {

@@ -1,6 +1,6 @@
 /**
  * Creates a file atomically: the file is written under a temporary name, and gets its real name only when it is
- * complete and durable. Where the file system allows it, all but the last few kilobytes are written with direct I/O,
+ * complete and durable. Where the file system allows it, all but a rest below 64 KiB is written with direct I/O,
  * because copying the bytes into the page cache would take more processor time than everything else in the write.
  */
 import { constants, type FileHandle, open, rename, rm } from 'node:fs/promises';

@@ -30,7 +30,7 @@ export interface ProcessOptions {
   readonly within?: readonly string[];
   /**
    * If true, the server shares the terminal of this process. The caller must then stop the server itself, also after
-   * SIGINT or SIGTERM. If false, this process kills the server with SIGKILL when this process exits.
+   * SIGINT or SIGTERM. If false, this process sends SIGKILL when it exits, so that even a server that hangs ends.
    */
   readonly foreground?: boolean | undefined;
 }

@@ -66,7 +66,10 @@ export interface Subject {
   target(calls: Calls): Target<unknown>;
   /** Reads entries as they are appended. Absent if the benchmark did not create the log. */
   readonly follow?: Follow;
-  /** Checks that the acknowledged writes of all loads are stored. Null if the check is impossible or not requested. */
+  /**
+   * Checks that the acknowledged writes of all loads are stored. A subject that checks keys checks only those of the
+   * last load. Null if the check is impossible or not requested.
+   */
   readBack(): Promise<ReadBack | null>;
   /** Removes the data that the loads wrote, and stops any servers that were started for the benchmark. */
   close(): Promise<void>;

@@ -2,7 +2,7 @@
  * Builds the HTML report of a stress run: the verdict, and throughput and latency over time with the faults shaded.
  *
  * A gap is a period without an acknowledged write. `StressResult.faults` normally lists the injected faults. If a run
- * injects none, that list holds the gaps, each as a fault named `outage`.
+ * injects none, that list holds the longest gap of each phase, as a fault named `outage`.
  */
 
 import { formatCount, formatCounted, formatMicros, formatShare, formatSpan } from '../../base/format.ts';

@@ -99,7 +99,7 @@ export class Timeline {
   }
 
   finish(): Recorded {
-    // End the recording at the last call. The final checks make no calls, so their time would look like an outage.
+    // End the recording at the last recorded call. The time of the checks after that call would look like an outage.
     this.#recorder.end(this.#lastCallMillis ?? performance.now());
     return this.#recorder.finish();
   }

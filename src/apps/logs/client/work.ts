@@ -3,7 +3,8 @@
  * each, and then acknowledges the record or gives it back.
  *
  * A suspect is a record whose last consumer stopped responding, perhaps because the record crashed that consumer. A
- * suspect is handled while no other handler runs, so that no other record shares the blame for another crash.
+ * suspect is handled while no other handler of this loop runs, so that none of its other records shares the blame for
+ * another crash.
  */
 import { inspect } from 'node:util';
 import { onAbort } from '../../../base/abort.ts';

@@ -69,8 +69,9 @@ export const STATUS = {
 } as const;
 
 /**
- * Maximum number of operations in a command. The client's session stores the result in case the command is retried, and
- * this limit keeps the result small enough for that.
+ * Maximum number of operations in a command. The client's session stores the result in case the command is retried, if
+ * the result fits in MAX_KEPT_ANSWER_BYTES. This many answers fit if they have no `details`. Answers to stream
+ * operations always have details, so their senders must use a lower limit, as ../../streams/store.ts does.
  */
 export const MAX_OPERATIONS = 4096;
 

@@ -95,8 +95,8 @@ export class PageReader {
    * Turns the state machine's answer `first` into bytes for the client, using `read` if the answer lists extents.
    *
    * Compaction may move the records and delete their data blob during the read. So after a failed read, this method
-   * catches up with the replicated log and queries the state machine again. It throws only if the new answer still
-   * names the data blob that failed.
+   * catches up with the replicated log and queries the state machine again. It reports the failed read only if the new
+   * answer still names the data blob that failed.
    */
   async #resolve(
     first: Uint8Array,

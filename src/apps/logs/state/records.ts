@@ -165,7 +165,7 @@ export class Records {
 
   /**
    * Returns the index at which to start looking for the first record whose time is `timestampMillis` or later. The
-   * index is exact if that record is inside the tail. Otherwise it is a lower bound, at the start of an extent.
+   * index is exact if the tail begins with an older record. Otherwise it may be only a lower bound.
    */
   indexSince(timestampMillis: number): number {
     if (this.tail.oldestMillis < timestampMillis) return this.tail.indexSince(timestampMillis);

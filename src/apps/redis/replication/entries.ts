@@ -14,7 +14,7 @@ export const KIND = {
   unfinished: 2,
   /** Effects that can be applied now: the entry ends neither inside a command nor inside a transaction. */
   effects: 3,
-  /** A state hash. Only earlier versions of scriptorium logged this kind of entry, and workers skip it. */
+  /** A state hash, as earlier versions logged it. Workers can safely skip it, because it expired after seconds. */
   oldStateHash: 4,
 } as const;
 

@@ -3,7 +3,7 @@
  * buffered:
  * 1. The head must have a valid form and size.
  * 2. If the port has tokens configured, the request must carry one of them. If the port has none, the request must not
- *    come from a web page of another site.
+ *    come from a web page of another site. An OPTIONS request skips this step, and gets no rights.
  */
 import { isIP } from 'node:net';
 import { isLoopback } from '../../../net/address.ts';

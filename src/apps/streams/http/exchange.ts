@@ -27,8 +27,8 @@ export interface Exchange {
   /** The request body. The buffer is not reused, so the handler may keep it. */
   readonly body: Buffer;
   /**
-   * The rights of the request's sender. The port has only validated the access token. The handler must check, with
-   * `may` (access.ts), that these rights allow the request.
+   * The rights of the request's sender. The port has only validated the access token, and for OPTIONS not even that.
+   * The handler must check, with `may` (access.ts), that these rights allow the request.
    */
   readonly caller: Caller;
   /**

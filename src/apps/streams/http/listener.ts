@@ -22,8 +22,8 @@ export interface Responder {
   /** Whether `begin` must be given the body's length, for example because the client speaks HTTP/1.0. */
   readonly needsLength: boolean;
   /**
-   * Sends a whole response. `body` is null for a status that never has a body, such as 204. If `isLast` is true, the
-   * connection is closed afterwards.
+   * Sends a whole response. `body` is null for a response that never has a body: HEAD, 204 or 304. If `isLast` is true,
+   * the connection is closed afterwards.
    */
   respond(status: number, headers: ResponseHeaders, body: Uint8Array | string | null, isLast: boolean): void;
   begin(status: number, headers: ResponseHeaders, length: number | undefined): void;

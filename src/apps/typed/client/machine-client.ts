@@ -78,6 +78,7 @@ export interface MachineClient<Of extends MachineType> {
    * - COMMAND_FAILED if the handler throws, which changes nothing;
    * - BAD_OPTION for an unknown name, an idempotency key that was used for another call, or a machine that is not
    *   typed;
+   * - OVERLOADED if no more idempotency keys can be remembered, or if memory has no room for the command's events;
    * - TOO_LARGE, MEMORY_FULL, ABORTED, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND,
    *   DEADLINE_EXCEEDED or CLOSED.
    */

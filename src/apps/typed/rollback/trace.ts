@@ -1,9 +1,10 @@
 /**
  * Records one run of a command or timer, so that a rollback can replay the run with the code from before a migration.
  *
- * The recording contains everything that the handler used apart from the state: its input, the time, the random seeds
- * and the return values of `context.cancel`. It also contains checksums of the validated input, the result, the emitted
- * events and the timer changes. The replay compares these checksums to detect whether the old code behaves differently.
+ * The recording contains the handler's input, the time, the random seeds and the return values of `context.cancel`. It
+ * does not contain the settings: a replay uses the settings that the old code is deployed with. The recording also has
+ * checksums of the validated input, the result, the emitted events and the timer changes. The replay compares these
+ * checksums to detect whether the old code behaves differently.
  */
 import { crc32 } from 'node:zlib';
 import type { Entry } from '../../../node/machine/entry.ts';

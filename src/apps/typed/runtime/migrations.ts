@@ -89,7 +89,8 @@ function migrate(old: Inherited, { version, migrations, context }: ConfiguredDef
     const migration: Migration = (before) => declared(before, context as never);
     steps.push(migration);
     // `made` may run the migration several times, and a migration may change its input. So every run gets its own copy
-    // of `store`. The very first run can use `state`, which is such a copy.
+    // of `store`. The very first run can use `state`, which is such a copy. A later migration must not get the previous
+    // migration's result, which may hold one object in two places. In a deploy of its own, it would find two objects.
     const unused = to === from + 1 ? [state] : [];
     ({ state, store } = made(`the migration to version ${to}`, () =>
       migration((unused.pop() ?? store.copy()) as never),

@@ -1,6 +1,7 @@
 /**
  * Turns what a user's schema or handler returns or throws into an outcome: the status and encoded value that the client
- * gets for its call. Every worker must compute the same outcome for a command, whichever computer it runs on.
+ * gets for its call. Every worker must compute the same outcome for a command, whichever computer it runs on. Only
+ * error messages may differ (see `hasErrorMessage` in format/calls.ts).
  */
 import { types } from 'node:util';
 import type { InputIssue } from '../../../base/errors.ts';

@@ -1,8 +1,9 @@
 /**
  * Holds the parts of a typed state machine's replicated state: the user's state (`store`), timers, idempotency keys,
- * named logs, and the kept states, which are the states from before migrations. The class computes one digest for these
- * parts, and writes and restores their snapshot. Migrations and rollbacks also start in `restore`, because a code
- * upgrade works by restoring the old code's snapshot into the new code.
+ * named logs, and the kept states, which are the states from before migrations. The class writes and restores the
+ * snapshot of these parts, and computes their digest. Of the named logs, the digest covers only the emitted events.
+ * Migrations and rollbacks also start in `restore`, because a code upgrade works by restoring the old code's snapshot
+ * into the new code.
  *
  * A snapshot is a sequence of byte arrays, called pieces:
  * 1. `u32 MAGIC`, `u8` runtime version, the machine's name, `u32` version of the state, `u32` checksum of the events.

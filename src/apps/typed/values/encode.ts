@@ -158,7 +158,8 @@ export function encodeValue(value: unknown, name = 'value'): Uint8Array {
   } catch (error) {
     throw UnstorableValue.under(name, error);
   }
-  // Keep the encoder for reuse only after `take` has emptied it. If `take` throws, the encoder still holds bytes.
+  // Keep the encoder for reuse only after `take` has emptied it. In a deeply recursive command, `take` can overflow the
+  // stack. The encoder then still holds bytes, which would end up in the next value.
   const bytes = encoder.take();
   if (bytes.length <= 65_536) idleEncoder = encoder;
   return bytes;

@@ -204,8 +204,8 @@ async function openSubject(settings: TuneSettings, machine: UserMachine | null, 
 }
 
 /**
- * Tells all servers to keep `setting` until they restart; null drops every kept setting. The servers are looked up
- * again, because some may have joined during the measurement.
+ * Tells the scribes or the workers, whichever `setting` is for, to keep it until they restart. Null drops every kept
+ * setting on all servers. The servers are looked up again, because some may have joined during the measurement.
  */
 async function keepOnServers(settings: TuneSettings, setting: Setting | null): Promise<void> {
   const { contacts } = await reachCluster({ ...settings, workers: [] });

@@ -112,8 +112,8 @@ export const repair = defineCommand({
       return opens(plan) ? EXIT.done : EXIT.foundWrong;
     }
     const carryOut = () => repairAnyDirectory(dir, place);
-    // A cut may remove entries that the scribe has acknowledged, so the scribe must never rejoin its cluster. A mark in
-    // its directory prevents it from starting.
+    // A cut may remove entries that the scribe has acknowledged, or votes that it has cast. So the scribe must never
+    // rejoin its cluster. A mark in its directory prevents it from starting.
     const cutsScribe = place !== null && plan.identity?.scribeId !== DURABLE_LOG_OWNER;
     const repaired = await (cutsScribe ? withCutMark(dir, carryOut) : carryOut());
     if (cutsScribe) note('a scribe can no longer start on this directory; `unsafe-recover` makes a cluster from it');

@@ -160,8 +160,8 @@ async function createAll(settings: Settings<typeof options>): Promise<Made> {
     return await fromArchive(settings, { url }, (archive, how) => {
       const restore = (vouch?: RestoreOptions['vouch']) =>
         restoreCluster(dir, created, archive, { ...how, own, vouch });
-      // In a cluster with certificates, workers accept only signed code. So the new certificate authority must sign
-      // the restored code.
+      // In a cluster with certificates, workers run code from the scribes only if that code is signed. So the new
+      // certificate authority must sign the restored code.
       if (!hasCertificates(created, settings)) return restore();
       const { clusterId } = created;
       makeDirectory(dir);

@@ -48,7 +48,8 @@ export class UwsLimiter {
     const isFull = this.#unauthenticatedCount + this.#links.size > this.#capacity;
     const isCrowded = isFull || this.#unauthenticated.length > max || this.#unauthenticatedCount > 2 * max;
     // Connections that were dropped from the list still count toward the limits, but cannot be evicted. So that they do
-    // not lock out new clients, the new connection is spared if it is the only one on the list.
+    // not lock out new clients, the new connection is spared if it is the only one on the list. Their number stays
+    // small, because the list is emptied only when an unauthenticated connection closes or sends its request.
     const isSpared = this.#unauthenticated.length === 1 && this.#links.size < this.#capacity;
     if (!isCrowded || isSpared) return;
     this.#isEvicting = true;

@@ -67,8 +67,8 @@ export interface RepairOptions extends Pick<ObjectKeeperOptions, 'takes'> {
   /** How many other scribes must answer, so that they and this scribe include at least one member of every quorum. */
   enough(): number;
   /**
-   * True while this scribe is catching up to become a voter. It then fetches without a rate limit, because it might
-   * otherwise never catch up.
+   * True while this scribe is catching up to become a voter. It then fetches data blobs without a rate limit, because
+   * it might otherwise never catch up.
    */
   isJoining(): boolean;
   /** The index of the last entry that was dropped from the start of the log; 0 if none was. */

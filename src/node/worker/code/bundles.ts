@@ -1,6 +1,7 @@
 /**
  * Stores bundles (the code of a state machine, as one text) on the scribes, and fetches them. With TLS, a bundle is
- * signed by the worker that stores it, and a bundle without a valid signature is never returned to be run.
+ * signed by the worker that stores it. Where TLS is required, a bundle without a valid signature is never returned to
+ * be run.
  */
 
 import { ScriptoriumError } from '../../../base/errors.ts';

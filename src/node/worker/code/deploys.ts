@@ -191,7 +191,10 @@ export class Deploys {
     await this.#keepStored();
   }
 
-  /** Stores the running code on the scribes again after the term, the members or the TLS credentials have changed. */
+  /**
+   * Stores the running code on the scribes again after the term, the members or the TLS credentials have changed. The
+   * scribes may have lost the bundle, or its signer or the signer's authority may soon be distrusted.
+   */
   async #keepStored(): Promise<void> {
     const { host, alarms } = this.#worker;
     const failure = 'the worker cannot store the running code on the scribes';
@@ -354,6 +357,7 @@ export class Deploys {
 
   /**
    * Returns the hashes of the code that the other workers were started with. Workers that do not answer are left out.
+   * That is safe, because such a worker runs the code that the log names when the worker comes back.
    */
   async #startedCodes(): Promise<readonly string[]> {
     const { peers, learners } = this.#worker;

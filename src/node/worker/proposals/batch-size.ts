@@ -18,7 +18,7 @@ export interface BatchSizes {
   /**
    * The number of stages that can each process a batch at the same time. There are at most three: the leader, the
    * scribes and the state machine. To give every stage work, a batch grows only to the size of all unanswered proposals
-   * divided by `stages`. With 3 stages and 300 KiB of such proposals, that is 100 KiB.
+   * divided by `stages`. With 3 stages and 900 KiB of such proposals, that is 300 KiB.
    */
   readonly stages: number;
 }

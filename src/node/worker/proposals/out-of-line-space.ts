@@ -8,7 +8,10 @@ import { systemClock } from '../../../base/clock.ts';
 import type { BlobHolder } from '../../../net/rpc/blobs.ts';
 import { ask } from '../../../net/rpc/peers.ts';
 
-/** While values arrive, a scribe is asked again after this time, or sooner if half of its credit is used. */
+/**
+ * While values arrive, a scribe is asked again after this time, because other data may fill its disk too. It is asked
+ * sooner if half of its credit is used.
+ */
 const ASK_MILLIS = 250;
 /** The most disk space that a value needs in addition to its length, due to padding of the value and of blocks. */
 const OVERHEAD_BYTES = 12 * 1024;

@@ -68,7 +68,8 @@ export class SmallState {
    * Copies the live state, and collects what is needed to verify the copy. Resolves with null if:
    * - the state is too large or too slow to copy;
    * - EMPTY_QUERY, whose answer helps to verify the copy, might crash the live state machine (see `#survives`);
-   * - too few commands follow to verify the copy.
+   * - too few commands follow to verify the copy. A rehearsal cannot replace those commands, because it would change
+   *   the live state.
    */
   async capture(copies: Copies): Promise<Captured | null> {
     const { driver, signal } = copies.worker;

@@ -1,7 +1,8 @@
 /**
  * Loads the state with which a worker starts, normally from the newest verified snapshot on the scribes. If a snapshot
  * cannot be restored, the worker restarts and tries the next older snapshot. The last resort is to replay the log from
- * its first entry, if a scribe still has that entry.
+ * its first entry, if a scribe still has that entry. But the errors CODE_MISSING and SNAPSHOT_REFUSED make the worker
+ * give up, unless a newer snapshot exists (restart-policy.ts).
  *
  * The worker may also have missed a newer snapshot, because the first scribe to answer may be far behind. So if the
  * state machine fails during a restore, the worker first asks the scribes whether a newer snapshot exists.

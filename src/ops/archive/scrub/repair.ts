@@ -42,8 +42,8 @@ export class ArchiveRepair {
   }
 
   /**
-   * Rewrites a data blob. A scribe that missed the end of a data blob does not know that its copy is incomplete, so the
-   * length must be checked.
+   * Rewrites a data blob. The length must be checked: a scribe that missed the end of a data blob does not know that
+   * its copy is incomplete, and the scribes with complete copies may have deleted theirs.
    * @param bytes The minimum size that the state needs. A shorter copy is refused. Without `bytes`, enough scribes must
    * still have the data blob to guarantee one complete copy.
    */

@@ -36,8 +36,8 @@ import { dataBlobKey } from '../format/names.ts';
 import type { Scrubber } from '../scrub/scrubber.ts';
 
 /**
- * The most data that one round moves. Small rounds free space sooner, and shorten the time between the verification of
- * a data blob and its deletion.
+ * Limits how much one round evicts from each scribe, and how much it brings back. Small rounds free space sooner, and
+ * shorten the time between the verification of a data blob and its deletion.
  */
 const STEP = { dataBlobs: 64, bytes: 256 * 1024 * 1024 };
 /** A verification holds two copies of a data blob in memory, so few run concurrently. */

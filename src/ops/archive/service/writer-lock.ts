@@ -88,7 +88,10 @@ export class WriterLock {
   #scanFrom: [Index, Index] = [0, 0];
   /** The objects in the scanned range that this leader has written or compared. Maps each key to its last log index. */
   readonly #known = new Map<string, Index>();
-  /** A foreign object that a scan has found. Writing is refused until that object is deleted from the archive. */
+  /**
+   * A foreign object that a scan has found. Writing is refused until that object is deleted from the archive. It must
+   * be remembered, because the scribes may drop the entries that prove it foreign, and a new scan could then accept it.
+   */
   #foreign: Name | null = null;
 
   /**

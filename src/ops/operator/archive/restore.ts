@@ -12,8 +12,9 @@
  * This happens if they are too large for the disks and the new cluster has tiering on.
  *
  * This folder holds the operator's tools for archives, built on src/ops/archive. route.ts chooses and reads the objects
- * that lead to a moment, and overlaps.ts detects conflicting histories. verify.ts, repair.ts and export.ts implement
- * the commands of the same names. history.ts and restored-state.ts read an archive without making a cluster.
+ * that lead to a moment, and overlaps.ts detects conflicting histories. verify.ts implements `archive verify`,
+ * repair.ts its option `--repair`, and export.ts `snapshot export`. history.ts and restored-state.ts read an archive
+ * without making a cluster.
  */
 
 import { stat } from 'node:fs/promises';

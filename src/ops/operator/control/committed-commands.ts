@@ -75,7 +75,7 @@ export interface CommittedOptions {
   readonly scribes: readonly string[];
   /**
    * Index of the first entry that is wanted.
-   * @defaultValue the first entry that the scribes still have; with `onSnapshot`, the first entry of the log
+   * @defaultValue the first entry that the scribes still have; with `onSnapshot` or `since`, the first entry of the log
    */
   readonly from?: number;
   /**

@@ -15,7 +15,7 @@ const PAUSE_MILLIS = 100;
 /**
  * Orders the entry `index` to be skipped, and resolves when the order is committed. If the leader fails, the request is
  * sent again to the next leader, which is safe because a second order has no effect. Rejects with CHANGE_REFUSED unless
- * the leader's state machine is stuck just before this entry.
+ * the leader's state machine is stuck just before this entry, all scribes answer, and no snapshot may cover the entry.
  */
 export async function skipEntry(contacts: Contacts, index: Index): Promise<void> {
   const end = systemClock.now() + TIMEOUT_MILLIS;

@@ -67,8 +67,8 @@ export async function dryRunAt(
 
 /**
  * Does a dry run of `code` on each worker in turn, then orders the code upgrade, and returns a snapshot taken with the
- * new code. With `replays`, the workers do not carry their state over: they restart, and rebuild the state by applying
- * the log with the new code.
+ * new code. With `replays`, only the leader does a dry run, and the workers do not carry their state over: they
+ * restart, and rebuild the state by applying the log with the new code.
  */
 export async function upgradeCode(contacts: Contacts, code: OfferedCode, replays = false): Promise<Snapshot> {
   const leader = await findLeader(contacts);

@@ -40,8 +40,8 @@ const levelOf = (rate: number): number => Math.round(LEVELS_PER_DECADE * Math.lo
 /** The distance between the first two confirmations, in levels. */
 const STRIDE = 4;
 /**
- * The search runs at least `min` confirmations. After `max` confirmations, the search uses a looser rule for when to
- * stop (see `isBracketed`).
+ * The search runs at least `min` confirmations, unless a confirmation misses at the lowest rate. After `max`
+ * confirmations, the search uses a looser rule for when to stop (see `isBracketed`).
  */
 const CONFIRMATIONS = { min: 6, max: 12 };
 /** The duration of a confirmation, as a multiple of the base duration. */

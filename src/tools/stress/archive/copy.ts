@@ -24,9 +24,9 @@ export async function runCopy(cluster: Cluster): Promise<void> {
   const { id } = copy.workers[0]!;
   try {
     await copyDisks(cluster, copy);
-    // Wait until the original has archived an entry that the copy lacks. Without such an entry, the copy cannot tell
-    // that it is a copy, and may rightly take over the archive. The wait can be long, because `copyDisks` can cause an
-    // election and stall the archive's disk.
+    // Wait until the original has archived an entry that the copy lacks. Without such an entry, the copy looks like a
+    // cluster that has moved, and may rightly take over the archive. The original may not have archived one yet,
+    // because `copyDisks` can cause an election or stall the archive's disk.
     await archivedThrough(cluster, (await leaderStatus(cluster)).tailIndex + 1);
     await copy.startAll();
     await until('the copy to keep out of the archive', async () =>

@@ -355,7 +355,7 @@ mounted" || echo "$boot"`,
  * - The disks are frozen shortly before the reboot, so that no write can complete. This exposes a server that
  *   acknowledges a write too early.
  * - The disks are not frozen. This exposes a server that never syncs. A freeze would hide that bug, because freezing a
- *   file system also syncs it.
+ *   file system also syncs it. If any host cannot freeze its disk, all rounds are of this kind.
  */
 async function losePower(scene: Scene): Promise<string> {
   const { fleet, inventories, round, random } = scene;

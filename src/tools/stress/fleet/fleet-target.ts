@@ -1,6 +1,7 @@
 /**
  * Makes a fleet (a cluster that `scriptorium fleet` has installed over ssh) the target of a stress run, which injects
- * one fault after another. No fault is injected unless all servers have caught up and the cluster holds no user data.
+ * one fault after another. No fault is injected unless all servers have caught up. A cluster that holds user data is
+ * refused, unless the user has declared that data disposable.
  */
 
 import { allEnded } from '../../../base/concurrency.ts';

@@ -47,8 +47,8 @@ const WRITTEN_FILES = `ls -l /proc/[0-9]*/fd 2>/dev/null | sed -n 's|^l.w[^>]*> 
  * Two details are for hosts that are containers:
  * - A container's root directory is an overlay file system, which hides the disk that it is on. The script assumes that
  *   the overlay shares a disk with the fleet's folder if both file systems report the same size.
- * - In a container, `nft` may be installed but not work. So the script tests `nft` by running it. A stress run needs
- *   `nft` both to cause and to undo a network partition.
+ * - In a container, `nft` may be installed but not work. So the script tests `nft` by running it. With a broken `nft`,
+ *   the undo script of a network partition would fail forever.
  */
 const script = (root: string, names: readonly string[]): string => `${WITH_SYSTEM_TOOLS}
 root=${quote(root)}

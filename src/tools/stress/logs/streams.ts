@@ -33,7 +33,7 @@ const STREAMS = [
 ] as const;
 const PRODUCERS = 2;
 const MAX_BURST = 16;
-/** The largest request of a producer. It is small, so that a burst becomes several concurrent requests. */
+/** A producer sends a batch once it has this many bytes. It is small, so that a burst becomes concurrent requests. */
 const BATCH_BYTES = 2048;
 /** The number of messages that must be acknowledged between two faults. */
 const MESSAGES_BETWEEN = 200;

@@ -144,8 +144,8 @@ export async function openMachine(machine: UserMachine, context: WorkloadContext
     },
     closePhase: async () => clients.check(),
     async finish() {
-      // Keep the callers running until a worker's digest confirms all calls acknowledged so far. The replay advances
-      // only on commands, so without new calls it might never reach the digest's index.
+      // Keep the callers running until a worker's digest confirms all calls acknowledged so far. If a digest differs,
+      // only a later command proves that the worker's state is wrong, and not merely ahead of the replay.
       const index = checker.entries[0]?.digest === undefined ? 0 : acknowledgedIndex;
       await clients.until("a digest of the workers' state", () => comparedIndex >= index);
       isCalling = false;

@@ -1,7 +1,8 @@
 /**
  * Space accounting for the state machine of named logs. The ledger counts the bytes that all logs together hold in
  * memory, and the bytes that they use in each data blob. When a data blob's used bytes reach 0, the ledger forgets that
- * data blob. It is then missing from the catalog (the list of needed data blobs), so the scribes delete it.
+ * data blob. Unless the data blob is still open, it is then missing from the catalog (the list of needed data blobs),
+ * so the scribes delete it.
  *
  * Data blobs are filled in two ways:
  * - The flusher opens a data blob to get an id (`open`), writes it to the scribes, and then commits it (`commit`).
