@@ -95,14 +95,22 @@ test("the workers' Sentinel ports behave like Redis Sentinels", NEEDS_REDIS, asy
           await Promise.all([plain.hears('subscribe'), matching.hears('psubscribe')]);
         }
         cluster.process(leader.id).kill('SIGSTOP');
-        const next = await cluster.leader([leader.id]);
-        const switched = `*3 message +switch-master shop ${spaced(leader)} ${spaced(next)}`;
-        for (const { worker, plain } of listeners) if (worker !== leader) await plain.hears(switched);
+        // Under load, two workers may lead one after the other. So a port may announce a successor that is not the last.
+        const announcesLatest = (plain: { words(): string }) =>
+          until('the announcement of the latest leader', async () => {
+            const latest = await cluster.leader([leader.id]);
+            return plain.words().endsWith(` ${spaced(latest)} `) || undefined;
+          });
+        for (const { worker, plain } of listeners) if (worker !== leader) await announcesLatest(plain);
         cluster.process(leader.id).kill('SIGCONT');
         for (const { plain, matching } of listeners) {
-          await plain.hears(switched);
+          await announcesLatest(plain);
+          const successor = cluster.workers.find((worker) =>
+            plain.words().includes(`*3 message +switch-master shop ${spaced(leader)} ${spaced(worker)} `),
+          );
+          assert.ok(successor !== undefined && successor !== leader, plain.words());
           await matching.hears(
-            `>4 pmessage [-+]sl* +slave slave ${leader.redis} ${spaced(leader)} @ shop ${spaced(next)}`,
+            `>4 pmessage [-+]sl* +slave slave ${leader.redis} ${spaced(leader)} @ shop ${spaced(successor)}`,
           );
           assert.doesNotMatch(plain.words(), /\+slave/);
         }
