@@ -50,6 +50,7 @@ interface Place {
   readonly share?: PortShare | undefined;
   readonly advertise: string | undefined;
   readonly tls: Security;
+  readonly listedPeers?: (() => readonly string[]) | undefined;
 }
 
 interface ScribePlace extends Place {
@@ -261,6 +262,12 @@ export class Servers {
     ];
   }
 
+  /** Gives the servers the list of peers for their statuses. A node with neither peers nor an address has no list. */
+  get #listing(): Pick<Place, 'listedPeers'> {
+    const { address, peers } = this.#plan;
+    return address === undefined && peers.length === 0 ? {} : { listedPeers: () => this.#scribes };
+  }
+
   async #start(own: Peer | undefined): Promise<void> {
     const { scribe, worker } = this.#plan;
     if (scribe !== null) await this.#startScribe(scribe, own);
@@ -304,7 +311,13 @@ export class Servers {
     const { clusterId, scribeId, storageUuid } = formatted;
     const tls = await peering.securityOf({ clusterId, role: 'scribe', id: scribeId }, hosts, peering.log);
     this.#proceed();
-    const scribe = await role.start({ ...listen, advertise: own.address, tls, identity: { storageUuid } });
+    const scribe = await role.start({
+      ...listen,
+      ...this.#listing,
+      advertise: own.address,
+      tls,
+      identity: { storageUuid },
+    });
     this.security = tls;
     this.scribe = scribe;
     void scribe.failed.then(this.#fail);
@@ -352,6 +365,7 @@ export class Servers {
     const scribes = this.#scribes;
     const worker = await start({
       ...listen,
+      ...this.#listing,
       share: this.#port?.worker,
       advertise: this.address,
       tls,

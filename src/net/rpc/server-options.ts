@@ -1,6 +1,6 @@
 /** The options that scribes and workers have in common. */
 import type { Logger } from '../../base/log.ts';
-import { BOOLEAN, LOGGER, OBJECT, oneOf, type Rules, required, TEXT } from '../../base/options.ts';
+import { BOOLEAN, FUNCTION, LOGGER, OBJECT, oneOf, type Rules, required, TEXT } from '../../base/options.ts';
 import { addressOf, workerAt } from '../address.ts';
 import type { TransportChoice } from '../links/transport/select.ts';
 import { type OpenedSecurity, openSecurity, type SharingSecurity, TLS } from '../security.ts';
@@ -45,6 +45,12 @@ export interface ServerOptions {
    * @internal
    */
   readonly share?: PortShare | undefined;
+  /**
+   * Set if the server was started with a list of peers. Returns the addresses of the scribes that the list names now,
+   * including the scribe of this server's own node.
+   * @internal
+   */
+  readonly listedPeers?: (() => readonly string[]) | undefined;
 }
 
 export const SERVER_RULES: Rules<ServerOptions> = {
@@ -56,6 +62,7 @@ export const SERVER_RULES: Rules<ServerOptions> = {
   transport: oneOf('auto', 'uws', 'ws'),
   logger: LOGGER,
   share: OBJECT,
+  listedPeers: FUNCTION,
 };
 
 /** Returns the address at which others reach a server. A worker on a shared port has the suffix `/worker`. */

@@ -100,6 +100,11 @@ export interface ScribeStatus extends SettingsStatus {
   readonly address: string;
   /** The scribe's zone. Absent if not set. */
   readonly zone?: string;
+  /**
+   * The addresses of the scribes that this scribe lists as its peers now, including its own address. Absent if the
+   * scribe was started without peers and without an address, and in older versions.
+   */
+  readonly peers?: readonly string[];
   /** The highest term that the scribe has seen. */
   readonly term: number;
   /** Worker id and client address of the leader whose entries this scribe accepts; null if there is none. */
@@ -221,6 +226,11 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   readonly zone?: string;
   /** The zone in which the leader should preferably run. Absent if not set. */
   readonly leaderZone?: string;
+  /**
+   * The addresses of the scribes that this worker lists as its peers now, including the scribe of its own node. Absent
+   * if the worker was started without peers and without an address, and in older versions.
+   */
+  readonly peers?: readonly string[];
   /** The zone that each scribe last reported, by storage uuid. Absent if this worker has neither a zone nor spares. */
   readonly scribeZones?: Readonly<Record<string, string | null>>;
   /** The state of the spare scribes. Absent if this worker was given no spares. */

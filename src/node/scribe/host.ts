@@ -249,10 +249,11 @@ export class ScribeHost implements LogHost {
   }
 
   status(): StatusOfHost {
-    const { zone } = this.#options;
+    const { zone, listedPeers } = this.#options;
     const stats = this.#journal.stats();
     return {
       ...(zone !== undefined && { zone }),
+      ...(listedPeers !== undefined && { peers: listedPeers() }),
       freeBytes: this.#observers.meter.freeBytes,
       disk: { fileSystem: stats.fileSystem, device: this.#device },
       ...this.#settings.status,

@@ -25,6 +25,7 @@ export type StatusOfHost = SettingsStatus &
   Pick<
     ScribeStatus,
     | 'zone'
+    | 'peers'
     | 'freeBytes'
     | 'disk'
     | 'directIo'

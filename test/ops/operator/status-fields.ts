@@ -19,7 +19,7 @@ const STATS: Readonly<Record<string, string>> = {
   DataBlobsStatus: 'bytes excessBytes held repaired spareBytes',
   ScribeStatus: `address archivedIndex commitIndex configuration directIo disk durableIndex electionTimeoutMillis
     history host isShortOfSpace leader links logBytes logBytesSinceSnapshot logStart maxLeaseMillis objects dataBlobs
-    repaired scribeId snapshot storageUuid tail term workers writeMode written zone`,
+    peers repaired scribeId snapshot storageUuid tail term workers writeMode written zone`,
   ScrubStats: 'passed repaired',
   SettingsStatus: 'kept override settings',
   SnapshotsStatus: 'logBytes',
@@ -29,7 +29,7 @@ const STATS: Readonly<Record<string, string>> = {
   WorkerStatus: `answeringNodeMajor appliedIndex batchesInFlight clusterId code commitIndex configuration digests
     electionTimeoutMillis engine machineSettings
     heartbeatMillis history host incarnation leader leaderZone links machine maxBatchesInFlight role scribeZones
-    sessions settledIndex snapshots spares stages startedCode tailIndex term tookOver workerId workers zone`,
+    peers sessions settledIndex snapshots spares stages startedCode tailIndex term tookOver workerId workers zone`,
 };
 
 /**

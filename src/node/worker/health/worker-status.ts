@@ -35,6 +35,7 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
     clusterId: options.clusterId,
     ...(options.zone !== undefined && { zone: options.zone }),
     ...(options.leaderZone !== undefined && { leaderZone: options.leaderZone }),
+    ...(options.listedPeers !== undefined && { peers: options.listedPeers() }),
     ...current?.jobs?.scribeWatch?.status,
     ...describeMachine(machine, current?.host),
     ...(answeringNodeMajor > 0 && { answeringNodeMajor }),
