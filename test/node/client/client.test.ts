@@ -236,22 +236,26 @@ describe('a client', () => {
     await leader[Symbol.asyncDispose]();
     await using other = await ScriptedWorker.start();
     await using client = await Client.connect({ workers: [other.address] });
-    const proposed = client.propose(bytes('command'), { deadlineMillis: 1_000 });
+    other.welcomeAll();
+    const controller = new AbortController();
+    const proposed = client.propose(bytes('command'), { signal: controller.signal, deadlineMillis: 60_000 });
+    const refuse = async (named: string): Promise<void> => {
+      const { request, answer } = await other.request();
+      answer({ ...FAILURE, request: request.request, code: 'NOT_LEADER', leader: named });
+    };
+    const end = performance.now() + 1000;
     let asked = 0;
-    const refuse = async (): Promise<void> => {
-      for (;;) {
-        const { request, answer } = await other.request();
-        asked += 1;
-        answer({ ...FAILURE, request: request.request, code: 'NOT_LEADER', leader: address });
-      }
-    };
-    const greet = async (): Promise<void> => {
-      for (;;) (await other.greeting())();
-    };
-    void refuse();
-    void greet();
+    for (; asked < 2 || performance.now() < end; asked++) await refuse(address);
+    assert.ok(asked < 200, `asked ${asked} times in a second`);
+
+    // A call that ends while a request is in flight has the outcome "unknown". So end the call when the client has read
+    // the last refusal, and waits for a handshake.
+    await using silent = await ScriptedWorker.start();
+    await refuse(silent.address);
+    await other[Symbol.asyncDispose]();
+    await silent.greeting();
+    controller.abort();
     await assert.rejects(proposed, { code: 'DEADLINE_BEFORE_SEND', outcome: 'not-executed' });
-    assert.ok(asked > 1 && asked < 200, `asked ${asked} times in a second`);
   });
 
   test('N13: after closeWhenIdle, gets the answer to a forwarded call that was sent, and sends no more', async () => {
