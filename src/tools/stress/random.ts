@@ -41,6 +41,12 @@ export class Random {
     return items[this.integer(0, items.length)] as Item;
   }
 
+  /** Returns the items in a random order. */
+  shuffled<Item>(items: readonly Item[]): Item[] {
+    const rest = [...items];
+    return items.flatMap(() => rest.splice(this.integer(0, rest.length), 1));
+  }
+
   /** Returns a random subset of `items`, in which each item is included with the given probability. */
   subset<Item>(items: readonly Item[], probability: number): Item[] {
     return items.filter(() => this.chance(probability));

@@ -12,6 +12,7 @@ import { SNAPSHOT_LOG_BYTES } from './cluster.ts';
 import { coldDataBlobs, unsharedFolder } from './cold-scenario.ts';
 import { Process } from './edges/process.ts';
 import { epochs, heldRestore } from './epoch-scenarios.ts';
+import { everyFleetAct, fleetLife } from './fleet-scenarios.ts';
 import { healthy } from './healthy-scenario.ts';
 import { copiedCluster, oldArchive, rivalWriters, slowLog } from './history-scenarios.ts';
 import { POISON, sourceOf } from './ledger.ts';
@@ -571,5 +572,7 @@ export const SCENARIOS = {
   wipedNode,
   grownNode,
   mislistedNode,
+  fleetLife,
+  everyFleetAct,
 };
 export type ScenarioName = keyof typeof SCENARIOS;
