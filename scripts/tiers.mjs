@@ -55,6 +55,7 @@ const FILES = {
     'crash',
     'e2e',
     'embed/forming',
+    'embed/forming-options',
     'embed/handlers',
     'embed/node/three',
     'model',

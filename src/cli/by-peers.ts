@@ -19,6 +19,8 @@ const NAMES = {
   listen: '--listen',
   peers: '--peers',
   secret: '--secret-file',
+  tls: '--tls',
+  insecure: '--insecure',
   startEmptyBeside: '--start-empty-beside',
 };
 

@@ -24,6 +24,7 @@ import type { ScribeNode } from '../node/scribe/node.ts';
 import type { WorkerNode } from '../node/worker/node.ts';
 import { findCluster, reportUnlisted, whyLeftBehind } from '../ops/bootstrap/discovery.ts';
 import type { Peer } from '../ops/bootstrap/forming.ts';
+import { IssuedCertificates } from '../ops/bootstrap/issued-certificates.ts';
 import { join, wantsToJoin } from '../ops/bootstrap/joining.ts';
 import { runWithoutSecret, takeFirstSecret } from '../ops/bootstrap/no-secret.ts';
 import { checkOwnership } from '../ops/bootstrap/ownership.ts';
@@ -70,7 +71,7 @@ export interface ScribeRole extends Volume {
 
 /** The options of the worker, and the caller's function that starts the worker. */
 export interface WorkerRole {
-  /** The worker's id. Default: the id of this node's scribe, or a newly generated id if the node has no scribe. */
+  /** The worker's id. Default: the id in its certificate, else the id of this node's scribe, else a new id. */
   readonly id?: string | undefined;
   /** The URL of the cluster's archive, if it has an archive. */
   readonly archive: string | undefined;
@@ -87,8 +88,12 @@ export interface Plan {
   readonly address: string | undefined;
   readonly listen: string | undefined;
   readonly peers: readonly string[];
-  /** The cluster's secret, or null for a single node on a loopback address. `Servers.stop` calls its `close` method. */
+  /** The cluster's secret, or null if there is none. `Servers.stop` calls its `close` method. */
   readonly secret: Secret | null;
+  /** The directory with certificates from an authority, in place of a secret. */
+  readonly tls?: string | undefined;
+  /** Whether to run on addresses other than loopback without a secret or certificates. */
+  readonly insecure?: boolean | undefined;
   readonly scribe: ScribeRole | null;
   readonly worker: WorkerRole | null;
   /** The names by which error messages refer to the options. */
@@ -138,11 +143,13 @@ function peersOf(plan: Plan): { readonly own?: Peer | undefined; readonly others
   if (scribe !== null && own === undefined && listen !== undefined)
     throw bad(names.listen, `it requires ${names.address}`);
   const others = all.filter((peer) => peer !== own);
-  const open = others[0]?.address ?? [own?.address, listen].find((at) => at && !isLoopback(splitAddress(at).host));
-  if (secret === null && open !== undefined)
+  const open = [...peers, address, listen].find((at) => at && !isLoopback(splitAddress(at).host));
+  if (secret !== null && plan.tls !== undefined) throw bad(names.secret, `it cannot be combined with ${names.tls}`);
+  if (secret === null && plan.tls === undefined && plan.insecure !== true && open !== undefined)
     throw bad(
       names.secret,
-      `it is needed for ${open}; create a secret with \`openssl rand -hex 32\`, and give the same one to every node`,
+      `it is needed for ${open}; create a secret with \`openssl rand -hex 32\`, and give the same one to every node; ` +
+        `or give certificates with ${names.tls}, or let anyone connect with ${names.insecure}`,
     );
   return { own, others };
 }
@@ -181,7 +188,10 @@ export class Servers {
    * rejects, nothing is left running.
    */
   static async start(plan: Plan): Promise<Servers> {
-    const servers = new Servers(plan);
+    peersOf(plan); // refuses wrong options before any file is opened
+    const roles = (['scribe', 'worker'] as const).filter((role) => plan[role] !== null);
+    const certificates = plan.tls === undefined ? undefined : await IssuedCertificates.open(plan.tls, roles, plan.log);
+    const servers = new Servers(plan, certificates);
     try {
       await Promise.race([servers.started, servers.#peering.waiter.begun]);
       return servers;
@@ -191,13 +201,13 @@ export class Servers {
     }
   }
 
-  private constructor(plan: Plan) {
+  private constructor(plan: Plan, certificates: IssuedCertificates | undefined) {
     const { own, others } = peersOf(plan);
     const { signal } = this.#controller;
     setMaxListeners(0, signal); // each query to a peer adds a listener
     this.#plan = plan;
     this.address = own?.address ?? plan.address ?? '';
-    this.#peering = new Peering({ ...plan, others, signal });
+    this.#peering = new Peering({ ...plan, others, certificates, signal });
     this.#joiner = new PeerWaiter(plan.log, signal);
     this.failed = new Promise((resolve) => {
       this.#fail = (cause) => {
@@ -249,6 +259,7 @@ export class Servers {
     for (const server of [this.worker, this.scribe]) await server?.stop().catch((error) => errors.push(error));
     await this.#joining;
     this.#plan.secret?.close();
+    this.#peering.certificates?.close();
     const closed = this.#port?.close();
     // Throw without waiting for the port, because a server that failed to stop may keep its connections open forever.
     if (errors.length > 0) throw errors[0];
@@ -306,7 +317,7 @@ export class Servers {
       formatted = await readVolume(role);
     }
     await checkOwnership(peering, localVolume, formatted);
-    if (peering.secret === null) await runWithoutSecret(peering, localVolume, formatted);
+    if (!peering.usesTls) await runWithoutSecret(peering, localVolume, formatted);
     else await takeFirstSecret(peering, localVolume, formatted);
     const { clusterId, scribeId, storageUuid } = formatted;
     const tls = await peering.securityOf({ clusterId, role: 'scribe', id: scribeId }, hosts, peering.log);
@@ -338,7 +349,7 @@ export class Servers {
 
   async #startWorker({ id: given, archive, startEmptyBeside, start }: WorkerRole): Promise<void> {
     const peering = this.#peering;
-    const id = given ?? this.scribe?.status().scribeId ?? newWorkerId();
+    const id = given ?? peering.certificates?.nameOf('worker')?.id ?? this.scribe?.status().scribeId ?? newWorkerId();
     if (this.scribe === null) {
       // Open the port briefly, so that a port in use is reported now, and not after the wait for the scribes.
       if (this.address !== '') await (await openSharedPort(listenOf(this.#plan, this.address))).close();

@@ -33,6 +33,8 @@ const NAMES: OptionNames = {
   listen: 'listen',
   peers: 'peers',
   secret: 'secret',
+  tls: 'tls',
+  insecure: 'insecure',
   startEmptyBeside: 'startEmptyBeside',
 };
 
@@ -45,6 +47,13 @@ const checkSettings = optionsCheck<NodeSettings>({
   listen: ADDRESS,
   peers: arrayOf('an array of host:port', ADDRESS),
   secret: ANYTHING, // `Secret.from` checks it; a rule's error message would reveal the secret
+  tls: TEXT,
+  insecure: BOOLEAN,
+  neverForm: BOOLEAN,
+  segmentBytes: rule(
+    'a multiple of 64 KiB from 16 MiB to 1 GiB',
+    (value) => typeof value === 'number' && value >= 2 ** 24 && value <= 2 ** 30 && value % 2 ** 16 === 0,
+  ),
   roles: arrayOf("['scribe'], ['worker'] or both", oneOf('scribe', 'worker'), 1),
   machine: ANYTHING,
   archive: ARCHIVE,
@@ -86,6 +95,8 @@ export async function startServers(settings: NodeSettings, context: Context): Pr
     scribe: roles.includes('scribe') ? scribeOf(settings, context) : null,
     worker: roles.includes('worker') ? workerOf(settings, context) : null,
     secret: secret === undefined ? null : await (await import('../net/tls/secret.ts')).Secret.from(secret),
+    tls: settings.tls,
+    insecure: settings.insecure,
     names: NAMES,
     log: context.log,
   });
@@ -96,7 +107,13 @@ function scribeOf(settings: NodeSettings, { log: logger }: Context): ScribeRole 
   checkArgument('directory', directory, TEXT);
   const volume = { directory: resolve(directory!), allowBuffered };
   const timing = { maxLeaseMillis, ...(electionTimeoutMillis !== undefined && { electionTimeoutMillis }) };
-  return { ...volume, start: (place) => ScribeNode.start({ ...place, ...volume, ...timing, zone, logger }) };
+  const { neverForm, segmentBytes } = settings;
+  return {
+    ...volume,
+    neverForm,
+    segmentBytes,
+    start: (place) => ScribeNode.start({ ...place, ...volume, ...timing, zone, logger }),
+  };
 }
 
 function workerOf(settings: NodeSettings, { log: logger, bundle }: Context): WorkerRole {
@@ -107,6 +124,10 @@ function workerOf(settings: NodeSettings, { log: logger, bundle }: Context): Wor
     listen,
     peers,
     secret,
+    tls,
+    insecure,
+    neverForm,
+    segmentBytes,
     roles,
     machine,
     startEmptyBeside = [],

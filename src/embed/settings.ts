@@ -41,10 +41,34 @@ export interface NodeSettings
   /**
    * At least 32 random bytes, for example from `openssl rand -hex 32`. It must be the same on all nodes. All
    * certificates are derived from the secret, so it gives full access to the cluster. White space around it is ignored.
-   * @defaultValue none, which is allowed only for a single node on a loopback address. Every user of the host can then
-   * connect.
+   * @defaultValue none. Without `tls` or `insecure`, all addresses must then be loopback addresses, and every user of
+   * the host can connect.
    */
   readonly secret?: string | Uint8Array | undefined;
+  /**
+   * The directory with this node's certificates, in place of `secret`. `scriptorium certificate node NAME` makes it,
+   * with an authority whose key need not be on any server. The servers take their ids from the certificates.
+   * @defaultValue none
+   */
+  readonly tls?: string | undefined;
+  /**
+   * Allows addresses other than loopback without `secret` or `tls`. Anyone who can reach a node can then read and
+   * change everything.
+   * @defaultValue false
+   */
+  readonly insecure?: boolean | undefined;
+  /**
+   * Forbids forming a new cluster. A node with an empty directory still joins the cluster of its peers. If all peers
+   * are empty, they wait and say why, instead of starting with no data. Set it once the cluster has formed.
+   * @defaultValue false
+   */
+  readonly neverForm?: boolean | undefined;
+  /**
+   * The size of the log's files in bytes: a multiple of 64 KiB from 16 MiB to 1 GiB. It applies when an empty directory
+   * is formatted.
+   * @defaultValue 64 MiB
+   */
+  readonly segmentBytes?: number | undefined;
   /**
    * A scribe keeps the log and votes. A worker runs the state machine, takes calls, and may lead.
    * @defaultValue both

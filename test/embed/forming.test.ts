@@ -95,7 +95,9 @@ test('two of three nodes that are forming a cluster', async (context) => {
 test('a node refuses a wrong setting at once, with an error that names the option', async (context) => {
   const { peers, of, start } = await threeAt(context, '127.0.0.1');
   const mistakes: readonly (readonly [object, RegExp])[] = [
-    [{ secret: undefined }, /^secret: it is needed/],
+    [{ secret: undefined, peers: ['10.0.0.2:7101'] }, /^secret: it is needed for 10\.0\.0\.2/],
+    [{ tls: 'tls' }, /^secret: it cannot be combined with tls/],
+    [{ segmentBytes: 1000 }, /^segmentBytes: /],
     [{ secret: undefined, peers: [], listen: '0.0.0.0:1' }, /^secret: it is needed for 0\.0\.0\.0/],
     [{ secret: 'password' }, /^secret: it has 8 bytes/],
     [{ secret: [secret] }, /^secret: it is neither/],

@@ -466,6 +466,7 @@ export class Links {
     if (tooOld !== null) throw new ScriptoriumError('WRONG_PROTOCOL', tooOld);
     if (isReader || other.role === 'client') this.#clients.enter(link, other.key, this.#limiter.admitted + 1);
     if (other.role !== 'client') return this.#admitPeer(link, other, protocol, null);
+    if (link.certified?.role === 'scribe') link.isOutsider = () => isOutsider(link.certified, this.#members);
     const handlers = this.#options.handlers.client(link, other, protocol);
     if (handlers === undefined) {
       throw new ScriptoriumError('HANDSHAKE_FAILED', `this ${this.#identity.role} serves no clients`);

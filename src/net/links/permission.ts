@@ -104,13 +104,19 @@ for (const kind of Object.keys(MESSAGES) as Message['kind'][])
 export const kindsBetween = (sender: Sender, receiver: PeerRole): ReadonlySet<Message['kind']> =>
   KINDS_BY_WAY.get(`${sender} to ${receiver}`) ?? new Set();
 
-/** Returns a FORBIDDEN reply if the caller's certificate does not allow the request; otherwise null. */
-export function whyForbidden(certified: CertifiedName | null, call: ClientRequest): Failure | null {
+/**
+ * Returns a FORBIDDEN reply if the caller's certificate does not allow the request; otherwise null.
+ * @param isOutside - Whether the caller is a scribe that is no member. Such a scribe may ask only for the status, from
+ * which it learns the cluster that it is to join.
+ */
+export function whyForbidden(certified: CertifiedName | null, call: ClientRequest, isOutside = false): Failure | null {
   const { kind, request } = call;
   // A numeric blob id names a data blob, which fewer roles may read than a snapshot or a bundle.
   const roles = kind === 'readBlob' && typeof call.id === 'number' ? KEEPERS : REQUESTS[kind];
-  if (certified === null || roles.includes(certified.role)) return null;
-  const message = `the certificate of ${certified.role} ${certified.id} does not allow ${kind}`;
+  if (certified === null || (isOutside ? kind === 'status' : roles.includes(certified.role))) return null;
+  const message = isOutside
+    ? notMember(certified)
+    : `the certificate of ${certified.role} ${certified.id} does not allow ${kind}`;
   return { kind: 'failure', request, code: 'FORBIDDEN', outcome: 'not-executed', message, leader: null };
 }
 
@@ -127,9 +133,8 @@ export function checkCaller(
   caller: LinkIdentity,
   members: readonly ScribeMember[],
 ): void {
-  if (certified === null) return;
-  if (isOutsider(certified, members)) throw forbidden(`scribe ${certified.id} is not a member of this cluster`);
-  if (caller.role === 'client') return;
+  if (certified === null || caller.role === 'client') return;
+  if (isOutsider(certified, members)) throw forbidden(notMember(certified));
   if (caller.role !== 'worker' || caller.id !== LOG_READER) checkServer(certified, caller, members);
   else if (!USERS.includes(certified.role))
     throw forbidden(`the certificate of ${certified.role} ${certified.id} does not allow reading the log`);
@@ -152,4 +157,5 @@ export function checkServer(
     throw forbidden(`${holder} is not for the disk of ${owner.scribeId}`);
 }
 
+const notMember = ({ id }: CertifiedName): string => `scribe ${id} is not a member of this cluster`;
 const forbidden = (why: string): ScriptoriumError => new ScriptoriumError('FORBIDDEN', why);

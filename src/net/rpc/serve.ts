@@ -28,7 +28,7 @@ export const answerRequests = (
       const request = decodeRequest(frame);
       const tooNew = whyTooNew(protocol, request);
       if (tooNew !== null) throw tooNew;
-      const refusal = whyForbidden(link.certified, request);
+      const refusal = whyForbidden(link.certified, request, link.isOutsider?.());
       if (refusal !== null) link.send(encodeReply(refusal));
       else if (request.kind === 'padding') link.send(encodeReply({ kind: 'noted', request: request.request }));
       else handle(request);

@@ -11,7 +11,7 @@ export type CertifiedRole = 'scribe' | 'worker' | 'client' | 'admin';
 
 /** The identity of a certificate's holder. */
 export interface CertifiedName {
-  /** The only cluster in which the certificate is valid. */
+  /** The only cluster in which the certificate is valid, or the id of a realm (see `isRealm`). */
   readonly clusterId: string;
   /** The role, which decides what the holder may do. */
   readonly role: CertifiedRole;
@@ -21,6 +21,14 @@ export interface CertifiedName {
 
 const ROLES: readonly string[] = ['scribe', 'worker', 'client', 'admin'] satisfies CertifiedRole[];
 const SCHEME = 'scriptorium://';
+
+/**
+ * A cluster gets its id only when it forms, but its servers need their certificates before that. So a new authority
+ * writes a random id of its own, the realm, in place of a cluster's id. A realm's certificates accept only each other,
+ * as a cluster's do, and serve whichever cluster their holders form. The handshake of a link compares the clusters' ids.
+ */
+export const REALM_PREFIX = 'cacacaca';
+export const isRealm = (clusterId: string): boolean => clusterId.startsWith(REALM_PREFIX);
 
 export const uriOf = ({ clusterId, role, id }: CertifiedName): string => `${SCHEME}${clusterId}/${role}/${id}`;
 

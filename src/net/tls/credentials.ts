@@ -25,7 +25,7 @@ import { ScriptoriumError } from '../../base/errors.ts';
 import { followFiles, timesOf } from '../../base/follow-files.ts';
 import type { Logger } from '../../base/log.ts';
 import { random } from '../../base/random.ts';
-import { type CertifiedName, nameIn, uriOf } from './certified-name.ts';
+import { type CertifiedName, isRealm, nameIn, uriOf } from './certified-name.ts';
 import { certificatesIn, isSignedBy, serialOf, serialsIn } from './signatures.ts';
 
 /** The pause before a second attempt to load the files at startup. The first may fail while they are being replaced. */
@@ -284,7 +284,7 @@ export class Credentials {
 
   /** Throws BAD_CERTIFICATE if the certificate is for another cluster. */
   checkCluster(clusterId: string): void {
-    if (this.name.clusterId !== clusterId)
+    if (this.name.clusterId !== clusterId && !isRealm(this.name.clusterId))
       throw unusable(this.directory, `tls.crt is for the cluster ${this.name.clusterId}, not for ${clusterId}`);
   }
 

@@ -23,7 +23,7 @@
  * - joining.ts makes a blank scribe a voter of an existing cluster.
  * - discovery.ts and reach-cluster.ts let workers and operators find the cluster.
  * - earlier-clusters.ts handles an archive that an earlier cluster has left behind.
- * - no-secret.ts handles a single node that runs without a secret.
+ * - issued-certificates.ts and no-secret.ts handle nodes that have certificates from an authority, or none at all.
  */
 import { createHash } from 'node:crypto';
 import type { ScribeMember } from '../../core/types.ts';
@@ -44,6 +44,12 @@ export interface Blank {
   readonly bootstrapPromises: readonly ClusterFile[];
 }
 
+/**
+ * Why a blank scribe refuses to form a new cluster: the operator has forbidden it, or the scribe's certificate is valid
+ * only in a cluster that has existed before.
+ */
+export type FormingBan = 'option' | 'certificate';
+
 /** The result of querying a peer: it gave no usable answer, its directory is blank, or it belongs to a cluster. */
 export type Answer = Peer &
   (
@@ -54,6 +60,7 @@ export type Answer = Peer &
         readonly storageUuid: string;
         readonly sinceMillis: number;
         readonly bootstrapPromise: string | null;
+        readonly ban?: FormingBan | undefined;
       }
     | { readonly kind: 'formatted'; readonly clusterId: string }
   );
@@ -75,8 +82,13 @@ export type Step =
 
 const wait = (why: string): Wait => ({ kind: 'wait', why });
 
-export const answerOf = (peer: Peer, { storageUuid, sinceMillis, bootstrapPromises }: Blank): Answer => ({
+export const answerOf = (
+  peer: Peer,
+  { storageUuid, sinceMillis, bootstrapPromises }: Blank,
+  ban?: FormingBan,
+): Answer => ({
   ...peer,
+  ...(ban && { ban }),
   kind: 'blank',
   storageUuid,
   sinceMillis,
@@ -95,7 +107,7 @@ export function nextStep({ bootstrapPromises }: Blank, answers: readonly Answer[
     return cluster === undefined ? { kind: 'join', clusterId } : { kind: 'found', cluster };
   }
   const blanks = answers.filter((answer) => answer.kind === 'blank');
-  if (blanks.length < answers.length) return wait(whyUnformed(answers));
+  if (blanks.length < answers.length || blanks.some(({ ban }) => ban !== undefined)) return wait(whyUnformed(answers));
   const cluster = clusterOf(blanks);
   if (bootstrapPromises.at(-1)?.clusterId !== cluster.clusterId) return { kind: 'promise', cluster };
   const undecided = blanks
@@ -136,8 +148,25 @@ export const describe = (answer: Answer): string =>
     ? `${answer.address} does not answer (${answer.why})`
     : `${answer.address} is ${answer.kind === 'blank' ? 'blank' : `in the cluster ${answer.clusterId}`}`;
 
-const whyUnformed = (answers: readonly Answer[]): string =>
-  `no cluster was found, and a new one is formed only when all peers are blank: ${answers.map(describe).join('; ')}`;
+/** Says why the peers, none of which is formatted, have no cluster. */
+function whyUnformed(answers: readonly Answer[]): string {
+  const ban = answers.map(whyBanned).find((why) => why !== null);
+  const rule = ban ?? 'a new one is formed only when all peers are blank';
+  const remedy =
+    ban === undefined
+      ? ''
+      : `. Bring the disks back, or restore a backup with \`scriptorium init --from\`; only for a new, empty cluster, lift that ban`;
+  return `no cluster was found, and ${rule}: ${answers.map(describe).join('; ')}${remedy}`;
+}
+
+function whyBanned(answer: Answer): string | null {
+  if (answer.kind !== 'blank' || answer.ban === undefined) return null;
+  const cause =
+    answer.ban === 'option'
+      ? 'the option neverForm (--never-form)'
+      : 'a certificate that is only for an earlier cluster';
+  return `forming a new one is forbidden, because ${answer.address} has ${cause}`;
+}
 
 /**
  * Returns the cluster that these blank scribes would form. Its id is a hash over the members and their random uuids, so

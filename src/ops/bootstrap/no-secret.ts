@@ -1,5 +1,6 @@
 /**
- * Lets a single node run without a secret, and later start with one. Without a secret there is no TLS, and the code of
+ * Lets a node run without a secret, and later start with one. Certificates from an authority count as a secret here.
+ * Without a secret there is no TLS, and the code of
  * the state machine is stored unsigned. With a secret, workers run only signed code. So the first start with a secret
  * must sign the stored code.
  *
@@ -34,11 +35,11 @@ function unlessFull(error: unknown): void {
 
 /**
  * Prepares a start without a secret. Writes the marker `no-secret`, so that a later start with a secret signs the
- * stored code (`takeFirstSecret`). Also writes a cluster file, from which the command line learns the node's port,
- * since that port may differ at each start.
+ * stored code (`takeFirstSecret`). A node without peers also writes a cluster file, from which the command line
+ * learns the node's port, since that port may differ at each start.
  */
 export async function runWithoutSecret(
-  { names }: Peering,
+  { names, others }: Peering,
   { directory, own }: LocalVolume,
   { clusterId, scribeId, storageUuid }: Formatted,
 ): Promise<void> {
@@ -53,12 +54,13 @@ export async function runWithoutSecret(
   const scribes = [{ scribeId, storageUuid, address: own.address }];
   try {
     if (!existsSync(markIn(directory))) await replaceFile(markIn(directory), '');
-    await replaceClusterFile(clusterFileIn(directory), {
-      schema: 1,
-      clusterId,
-      createdMillis: systemClock.wallMillis(),
-      scribes,
-    });
+    if (others.length === 0)
+      await replaceClusterFile(clusterFileIn(directory), {
+        schema: 1,
+        clusterId,
+        createdMillis: systemClock.wallMillis(),
+        scribes,
+      });
   } catch (error) {
     unlessFull(error);
   }
@@ -88,7 +90,7 @@ export async function takeFirstSecret(
     role: 'worker',
     id: formatted.scribeId,
   });
-  if (credentials === null) return;
+  if (credentials?.name.role !== 'worker') return; // only a worker's signature counts
   const offline = await OfflineJournal.open(directory, allowBuffered);
   try {
     for (const bundle of await (await StoppedScribe.of(offline)).bundles())

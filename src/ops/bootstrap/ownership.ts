@@ -12,13 +12,13 @@ import { type Formatted, type LocalVolume, notOwn } from './volume.ts';
 
 /** Resolves when the scribe may start. Rejects with WRONG_IDENTITY or BAD_OPTION if it must not. */
 export async function checkOwnership(peering: Peering, localVolume: LocalVolume, formatted: Formatted): Promise<void> {
-  const { others, names, secret } = peering;
+  const { others, names, usesTls } = peering;
   const { own, directory } = localVolume;
   const { clusterId, scribeId, storageUuid, members, lastIndex } = formatted;
   const listed = members.find((member) => member.storageUuid === storageUuid);
   const isAlone = listed !== undefined && members.length === 1;
   const hasMoved = scribeId !== own.scribeId && listed?.address !== own.address;
-  if (members.length > 1 && others.length === 0 && (listed?.address !== own.address || secret === null)) {
+  if (members.length > 1 && others.length === 0 && (listed?.address !== own.address || !usesTls)) {
     const why = `${directory} belongs to scribe ${scribeId} of a cluster that has other members`;
     const remedy = `start it with the same ${names.address}, ${names.peers} and ${names.secret} as before`;
     throw new ScriptoriumError('BAD_OPTION', `${names.peers}: ${why}; ${remedy}`);
@@ -26,7 +26,7 @@ export async function checkOwnership(peering: Peering, localVolume: LocalVolume,
   if (hasMoved) {
     const owner = others.find((peer) => peer.scribeId === scribeId || peer.address === listed?.address);
     if (owner !== undefined) throw notOwn(peering, localVolume, `belongs to scribe ${scribeId} at ${owner.address}`);
-    if (secret !== null) await ruleOutCopies(peering, localVolume, formatted, listed);
+    if (usesTls || others.length > 0) await ruleOutCopies(peering, localVolume, formatted, listed);
   }
   if (!isAlone) return;
   // According to this directory, its scribe is the only member, so nothing can have been committed without it. If a

@@ -1,16 +1,18 @@
 /**
- * The query by which a server finds out whether a peer is blank or belongs to a cluster. The caller needs only the
- * shared secret, from which all certificates are derived, and no cluster id.
+ * The query by which a server finds out whether a peer is blank or belongs to a cluster. The caller needs no
+ * cluster id.
  *
- * A query is a TLS connection, and the answer depends on the peer:
- * - A formatted scribe presents a certificate that names its cluster. That certificate is the whole answer.
- * - A blank scribe presents a certificate for `NO_CLUSTER`, and then sends its state as one line of JSON.
+ * A query is a connection, and the answer depends on the peer:
+ * - A blank scribe sends its state as one line of JSON.
+ * - A formatted scribe with a secret presents a certificate that names its cluster. That is the whole answer.
+ * - Any other formatted scribe is asked for its status, over a second connection.
  */
-import { connect, type TLSSocket } from 'node:tls';
+import type { Socket } from 'node:net';
+import type { TLSSocket } from 'node:tls';
 import { setStallAwareTimeout, systemClock } from '../../base/clock.ts';
-import { splitAddress } from '../../net/address.ts';
-import { lookup } from '../../net/name-lookup.ts';
+import { openStream } from '../../net/links/transport/open-stream.ts';
 import { openPort, type Port, type PortOptions } from '../../net/port.ts';
+import { connectTo, firstCluster, isScribe, statusOver } from '../../net/rpc/status-queries.ts';
 import type { Security } from '../../net/security.ts';
 import type { PortShare } from '../../net/shared-port.ts';
 import { nameIn } from '../../net/tls/certified-name.ts';
@@ -29,6 +31,8 @@ const SCHEMA = 1;
 const ANSWER_MILLIS = 2000;
 const MAX_ANSWER_BYTES = 4096;
 const MAX_CONNECTIONS = 128;
+/** Makes a formatted scribe reply and close the connection, where it would otherwise wait for a request. */
+const PROMPT = 'GET / HTTP/1.0\r\n\r\n';
 
 /** A peer's answer. `localHost` is this machine's IP address on the connection. It is absent if no answer came. */
 export type ReceivedAnswer = Answer & { readonly localHost?: string | undefined };
@@ -52,39 +56,77 @@ export const answerPeers = (
  * A formatted scribe may answer with an id other than `peer.scribeId`. That expected id is derived from the address,
  * but a scribe keeps its original id when it moves to a new address.
  */
-export function ask(peer: Peer, { credentials }: Security, signal?: AbortSignal): Promise<ReceivedAnswer> {
-  if (credentials === null || signal?.aborted)
-    return Promise.resolve({ ...peer, kind: 'silent', why: 'it was not asked' });
+export async function ask(peer: Peer, security: Security, signal?: AbortSignal): Promise<ReceivedAnswer> {
+  if (signal?.aborted) return { ...peer, kind: 'silent', why: 'it was not asked' };
+  const { answer, localHost, mayRun } = await listenTo(peer, security, signal);
+  const final = answer.kind === 'silent' && mayRun ? await askRunning(peer, security, signal) : answer;
+  return { ...final, localHost: final.kind === 'silent' ? undefined : localHost };
+}
+
+/** Asks a running scribe for its status, and returns the answer that follows from the status. */
+async function askRunning(peer: Peer, security: Security, signal?: AbortSignal): Promise<Answer> {
+  try {
+    const access = firstCluster(security);
+    const connection = await connectTo(peer.address, access, signal && { signal });
+    const status = await statusOver(connection).finally(() => connection.close());
+    if (!isScribe(status)) return { ...peer, kind: 'silent', why: 'no scribe is there' };
+    return { ...peer, scribeId: status.scribeId, kind: 'formatted', clusterId: access.clusterId };
+  } catch (error) {
+    return { ...peer, kind: 'silent', why: (error as Error).message };
+  }
+}
+
+interface Heard {
+  readonly answer: Answer;
+  readonly localHost: string | undefined;
+  /** True if a server is there, which may be a formatted scribe that answers only with its status. */
+  readonly mayRun: boolean;
+}
+
+/** Connects to the peer, and returns what its certificate and its first line say. */
+function listenTo(peer: Peer, { credentials }: Security, signal?: AbortSignal): Promise<Heard> {
+  const hasSecret = credentials?.name.clusterId === NO_CLUSTER;
   return new Promise((resolve) => {
-    const socket: TLSSocket = connect({
-      ...splitAddress(peer.address),
-      lookup,
-      secureContext: credentials.context,
-      checkServerIdentity: () => undefined, // the host name is irrelevant; the role and id are checked below
-    });
-    const settle = (answer: Answer): void => {
+    const socket = openStream(peer.address, credentials, false) as Socket;
+    let localHost: string | undefined;
+    const settle = (answer: Answer, mayRun = false): void => {
       cancel();
       signal?.removeEventListener('abort', giveUp);
-      resolve({ ...answer, localHost: answer.kind === 'silent' ? undefined : socket.localAddress });
+      resolve({ answer, localHost, mayRun });
       socket.destroy();
     };
-    const silent = (why: string): void => settle({ ...peer, kind: 'silent', why });
+    const silent = (why: string, mayRun = false): void => settle({ ...peer, kind: 'silent', why }, mayRun);
     const giveUp = (): void => silent('it did not answer in time');
     const cancel = setStallAwareTimeout(systemClock, ANSWER_MILLIS, giveUp);
-    signal?.addEventListener('abort', giveUp);
-    socket.on('error', (error) => silent(explainTls(error).replace('of an unknown authority', 'not of this secret')));
-    socket.on('close', () => silent('it closed the connection'));
-    socket.once('secureConnect', () => {
-      const certificate = socket.getPeerX509Certificate();
-      const name = certificate === undefined ? null : nameIn(certificate);
-      if (name?.role === 'scribe' && name.clusterId !== NO_CLUSTER)
-        return settle({ ...peer, scribeId: name.id, kind: 'formatted', clusterId: name.clusterId });
-      if (name?.role !== 'scribe' || name.id !== peer.scribeId) return silent(`${name?.role} ${name?.id} is there`);
+    const readLine = (scribeId: string): void => {
       let text = '';
+      if (!hasSecret) socket.write(PROMPT);
       socket.setEncoding('latin1').on('data', (chunk: string) => {
         text += chunk;
-        if (text.endsWith('\n') || text.length > MAX_ANSWER_BYTES) settle(parseAnswer(peer, text));
+        if (!text.startsWith('{')) silent('it is not blank', !hasSecret);
+        else if (text.endsWith('\n') || text.length > MAX_ANSWER_BYTES)
+          settle(parseAnswer({ ...peer, scribeId }, text));
       });
+    };
+    signal?.addEventListener('abort', giveUp);
+    socket.on('error', (error) => {
+      const why = explainTls(error);
+      // While a cluster changes over to certificates, a peer may still run without TLS.
+      silent(hasSecret ? why.replace('of an unknown authority', 'not of this secret') : why, credentials?.isOptional);
+    });
+    socket.on('close', () => silent('it closed the connection', !hasSecret));
+    socket.once('connect', () => {
+      localHost = socket.localAddress;
+      if (credentials === null) readLine(peer.scribeId);
+    });
+    socket.once('secureConnect', () => {
+      const certificate = (socket as TLSSocket).getPeerX509Certificate();
+      const name = certificate === undefined ? null : nameIn(certificate);
+      const isStranger = name?.clusterId === NO_CLUSTER && name.id !== peer.scribeId;
+      if (name?.role !== 'scribe' || isStranger) return silent(`${name?.role} ${name?.id} is there`);
+      if (name.clusterId === credentials?.name.clusterId) return readLine(name.id);
+      if (hasSecret) return settle({ ...peer, scribeId: name.id, kind: 'formatted', clusterId: name.clusterId });
+      silent(`its certificate is for the cluster ${name.clusterId}`);
     });
   });
 }
@@ -101,10 +143,13 @@ const isHex = (value: unknown): value is string => typeof value === 'string' && 
 function parseAnswer(peer: Peer, text: string): Answer {
   const unreadable = { ...peer, kind: 'silent', why: 'this version cannot read its answer' } as const;
   try {
-    const { schema, storageUuid, sinceMillis, pledge } = JSON.parse(text);
+    const { schema, kind, address, clusterId, storageUuid, sinceMillis, pledge, ban } = JSON.parse(text);
+    if (schema === SCHEMA && kind === 'formatted' && isHex(clusterId)) return { ...peer, kind, clusterId };
+    if (address !== peer.address) return { ...peer, kind: 'silent', why: `the scribe there calls itself ${address}` };
     const isTime = Number.isSafeInteger(sinceMillis) && sinceMillis >= 0;
     const isSound = schema === SCHEMA && isHex(storageUuid) && isTime && (pledge === null || isHex(pledge));
-    return isSound ? { ...peer, kind: 'blank', storageUuid, sinceMillis, bootstrapPromise: pledge } : unreadable;
+    if (!isSound || ![undefined, 'option', 'certificate'].includes(ban)) return unreadable;
+    return { ...peer, kind: 'blank', storageUuid, sinceMillis, bootstrapPromise: pledge, ...(ban && { ban }) };
   } catch {
     return unreadable;
   }

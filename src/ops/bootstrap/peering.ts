@@ -1,14 +1,15 @@
 /**
  * The context that all steps of the bootstrap share. Before a server belongs to a cluster, it has only the addresses of
- * its peers and a shared secret. `Peering` derives certificates from that secret, and queries the peers with them.
+ * its peers, and a shared secret or certificates from an authority. `Peering` queries the peers with those.
  */
 import { type Logger, silentLogger } from '../../base/log.ts';
 import { askEach, scribesAmong } from '../../net/rpc/status-queries.ts';
-import { LOOPBACK_ONLY, type Security } from '../../net/security.ts';
+import type { Security } from '../../net/security.ts';
 import type { ScribeStatus } from '../../net/status/status.ts';
 import type { CertifiedName } from '../../net/tls/certified-name.ts';
 import type { Secret } from '../../net/tls/secret.ts';
 import type { Peer } from './forming.ts';
+import type { IssuedCertificates } from './issued-certificates.ts';
 import { ask, NO_CLUSTER, type ReceivedAnswer } from './peer-query.ts';
 import { PeerWaiter } from './peer-waiter.ts';
 import type { OptionNames } from './peers.ts';
@@ -16,8 +17,11 @@ import type { OptionNames } from './peers.ts';
 interface PeeringOptions {
   /** The scribes in the list of peers, except this server's own scribe. */
   readonly others: readonly Peer[];
-  /** Null means that TLS is off, which is allowed only if `others` is empty. */
+  /** At most one of `secret` and `certificates` is set. Without both, TLS is off. */
   readonly secret: Secret | null;
+  readonly certificates?: IssuedCertificates | undefined;
+  /** Whether other machines may connect although TLS is off. */
+  readonly insecure?: boolean | undefined;
   readonly names: OptionNames;
   readonly log: Logger;
   readonly signal: AbortSignal;
@@ -26,22 +30,31 @@ interface PeeringOptions {
 export class Peering {
   readonly others: readonly Peer[];
   readonly secret: Secret | null;
+  readonly certificates: IssuedCertificates | undefined;
+  readonly #insecure: boolean;
   readonly names: OptionNames;
   readonly log: Logger;
   readonly waiter: PeerWaiter;
   readonly #callers = new Map<string, Promise<Security>>();
 
-  constructor({ others, secret, names, log, signal }: PeeringOptions) {
+  constructor({ others, secret, certificates, insecure = false, names, log, signal }: PeeringOptions) {
     this.others = others;
     this.secret = secret;
+    this.certificates = certificates;
+    this.#insecure = insecure;
     this.names = names;
     this.log = log;
     this.waiter = new PeerWaiter(log, signal);
   }
 
-  /** Returns TLS settings with a certificate for `name`. Without a secret, they allow only loopback, without TLS. */
+  get usesTls(): boolean {
+    return this.secret !== null || this.certificates !== undefined;
+  }
+
+  /** Returns TLS settings for acting as `name`. Only a secret gives a certificate for exactly that name. */
   async securityOf(name: CertifiedName, hosts: readonly string[] = [], log = silentLogger): Promise<Security> {
-    return (await this.secret?.securityOf(name, hosts, log)) ?? LOOPBACK_ONLY;
+    if (this.secret !== null) return await this.secret.securityOf(name, hosts, log);
+    return { credentials: this.certificates?.credentialsFor(name.role) ?? null, insecure: this.#insecure };
   }
 
   /** Returns the TLS settings with which this server queries the servers of a cluster. The settings are cached. */

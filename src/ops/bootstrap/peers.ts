@@ -11,7 +11,7 @@ import type { Peer } from './forming.ts';
 
 /** How the user spells each option, for error messages: for example `--peers` on the command line, `peers` in code. */
 export type OptionNames = Readonly<
-  Record<'directory' | 'address' | 'listen' | 'peers' | 'secret' | 'startEmptyBeside', string>
+  Record<'directory' | 'address' | 'listen' | 'peers' | 'secret' | 'tls' | 'insecure' | 'startEmptyBeside', string>
 >;
 
 const firstLabel = (host: string): string => host.replace(/\..*/, '');

@@ -16,6 +16,7 @@ import { membersOf } from '../../core/quorum.ts';
 import type { Index, ScribeMember } from '../../core/types.ts';
 import type { Security } from '../../net/security.ts';
 import type { PortShare } from '../../net/shared-port.ts';
+import { type CertifiedName, isRealm } from '../../net/tls/certified-name.ts';
 import { foreignClusterIn } from '../../net/tls/explain.ts';
 import { JournalStore } from '../../node/scribe/log-store.ts';
 import { syncFolder } from '../../storage/blobs/new-file.ts';
@@ -27,7 +28,7 @@ import { HEX_128 } from '../../wire/fields.ts';
 import { formatNonVoter, formatScribe } from '../operator/files/cluster-file.ts';
 import { makeDirectory, removeFile, replaceFile } from '../operator/files/directories.ts';
 import { OfflineJournal } from '../operator/offline/offline-journal.ts';
-import { answerOf, type Blank, nextStep, type Peer } from './forming.ts';
+import { answerOf, type Blank, type FormingBan, nextStep, type Peer } from './forming.ts';
 import { answerPeers } from './peer-query.ts';
 import type { Peering } from './peering.ts';
 
@@ -42,6 +43,10 @@ export interface Volume {
   readonly directory: string;
   /** Whether to accept a file system without direct I/O. */
   readonly allowBuffered: boolean;
+  /** The size of a segment file, if the directory has to be formatted. */
+  readonly segmentBytes?: number | undefined;
+  /** Whether a blank directory may only join an existing cluster, and must never help to form a new one. */
+  readonly neverForm?: boolean | undefined;
 }
 
 /** A scribe's directory, with the id and address under which the scribe is to run and the port at which it listens. */
@@ -110,7 +115,11 @@ export async function form(
   mayBeMissed: boolean,
 ): Promise<void> {
   const { waiter, log, names } = peering;
-  const { directory, allowBuffered, own } = localVolume;
+  const { directory, allowBuffered, segmentBytes } = localVolume;
+  const format = { allowBuffered, ...(segmentBytes !== undefined && { segmentBytes }) };
+  const certified = peering.certificates?.nameOf('scribe');
+  const own = { ...localVolume.own, ...(certified && { scribeId: certified.id }) };
+  const ban = banOf(localVolume, certified);
   let blank = await store(localVolume, await recall(peering, localVolume));
   let call = { at: systemClock.now(), why: 'the scribe has no peers, and waits in case an existing cluster calls it' };
   const refused = (_remote: string, error: Error): void => {
@@ -118,26 +127,31 @@ export async function form(
     const why = `servers of the cluster ${caller} are connecting to this address, so no new cluster is formed: give ${names.peers}, or stop those servers`;
     if (caller !== null) call = { at: systemClock.now(), why };
   };
-  const port = await answerPeers({ ...localVolume.listen, security, refused }, () => answerOf(own, blank));
+  const port = await answerPeers({ ...localVolume.listen, security, refused }, () => answerOf(own, blank, ban));
   try {
     while (mayBeMissed && systemClock.now() < call.at + QUIET_MILLIS) await waiter.pause(call.why);
     for (;;) {
-      const step = nextStep(blank, [answerOf(own, blank), ...(await peering.ask())]);
+      const step = nextStep(blank, [answerOf(own, blank, ban), ...(await peering.ask())]);
       waiter.signal.throwIfAborted();
       if (step.kind === 'wait') await waiter.pause(step.why);
       else if (step.kind === 'promise')
         blank = await store(localVolume, { ...blank, bootstrapPromises: [...blank.bootstrapPromises, step.cluster] });
       else if (step.kind === 'found') {
-        await formatScribe(step.cluster, own.scribeId, directory, { allowBuffered });
+        await formatScribe(step.cluster, own.scribeId, directory, format);
         return log.info({ clusterId: step.cluster.clusterId }, 'formatted as one of the first scribes of a cluster');
       } else {
-        await formatNonVoter(step, own.scribeId, directory, { allowBuffered });
+        await formatNonVoter(step, own.scribeId, directory, format);
         return log.warn({ clusterId: step.clusterId }, 'the directory was blank; this scribe joins without a vote');
       }
     }
   } finally {
     await port.close();
   }
+}
+
+function banOf({ neverForm }: Volume, certified: CertifiedName | undefined): FormingBan | undefined {
+  if (neverForm === true) return 'option';
+  return certified === undefined || isRealm(certified.clusterId) ? undefined : 'certificate';
 }
 
 /**

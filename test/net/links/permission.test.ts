@@ -75,7 +75,18 @@ test("N09: a scribe's certificate cannot be used to pose as another scribe or as
   assert.throws(() => checkCaller(certificate, { ...own, key: 'a2'.repeat(16) }, members), forbidden);
   assert.throws(() => checkServer(certificate, { ...own, key: 'a2'.repeat(16) }, members), forbidden);
   assert.throws(() => checkCaller(certificate, { ...own, role: 'worker', id: LOG_READER }, members), forbidden);
-  assert.throws(() => checkCaller(holder('scribe', 'gone'), { ...own, role: 'client' }, members), forbidden);
+  assert.throws(
+    () => checkCaller(holder('scribe', 'gone'), { ...own, id: 'gone', key: 'a3'.repeat(16) }, members),
+    forbidden,
+  );
+});
+
+test('N09: a scribe that is no member may ask for the status, and for nothing else', () => {
+  const refusal = (kind: ClientRequest['kind']) =>
+    whyForbidden(holder('scribe', 'gone'), { kind, request: 1 } as ClientRequest, true)?.message;
+  assert.equal(refusal('status'), undefined);
+  for (const kind of ['listObjects', 'describeObject', 'readBlob', 'listDataBlobs'] as const)
+    assert.equal(refusal(kind), 'scribe gone is not a member of this cluster');
 });
 
 test('N09: a removed scribe loses its link and cannot reconnect', async () => {

@@ -31,6 +31,8 @@ export interface Link {
   readonly remote: string;
   /** The role and id in the peer's certificate; null without TLS. */
   readonly certified: CertifiedName | null;
+  /** Set by the server if a scribe's certificate has opened a client's link: whether that scribe is no member now. */
+  isOutsider?: () => boolean;
   /**
    * True if the receiver may keep received frames without copying them. This applies only to a frame that fills a whole
    * `ArrayBuffer` (see `keptFrame`). The link never reuses such a buffer.
