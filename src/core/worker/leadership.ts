@@ -192,6 +192,7 @@ export class Leadership {
     if (peer?.role !== 'scribe' || !isMember(configuration.configuration, peer.storageUuid)) return;
     if (this.#isHalted || log.terms.holds(committed)) return;
     this.#state.missingEntry = { ...committed, knownBy: peer.scribeId };
+    this.#transfer.abandon(HALTED);
     this.resign();
   }
 

@@ -72,6 +72,7 @@ export class Reconfiguration {
 
   resign(): void {
     this.#waiting.push(...this.#waitingForCommit);
+    this.#waitingForCommit = [];
     this.#answer('unknown', 'leadership ended; the next leader continues the change');
   }
 

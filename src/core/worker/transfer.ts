@@ -110,9 +110,14 @@ export class Transfer {
     this.#end('kept', 'the other worker did not take over in time; this one remains the leader');
   }
 
-  /** Reports a pending transfer as done. Called when this worker stops leading, or halts as leader (R31). */
+  /** Reports a pending transfer as done. Called when this worker stops leading. */
   resign(): void {
     this.#end('done', '');
+  }
+
+  /** Gives up a pending transfer, although this worker remains the leader. */
+  abandon(reason: string): void {
+    this.#end('kept', reason);
   }
 
   #end(outcome: 'done' | 'kept', reason: string): void {

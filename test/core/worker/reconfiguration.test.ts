@@ -371,3 +371,18 @@ describe('a scribe that its own log does not name', () => {
   const reasons = ({ sends }: { sends: readonly { message: Message }[] }) =>
     sends.flatMap(({ message }) => (message.kind === 'voteReply' ? [message.reason] : []));
 });
+
+test('R31: a leader that halts and is then deposed answers a pending change of an address only once', () => {
+  const { bench } = asked({
+    kind: 'replace',
+    scribeId: 'c',
+    member: { scribeId: 'c', storageUuid: 'c', address: 'c:2' },
+  });
+  const halted = bench.receive('scribe:c', { kind: 'commitConflict', term: 1, incarnation: 'w1', committed: at(5, 1) });
+  const deposed = bench.append(2, at(0, 0), [], 0);
+  assert.notEqual(bench.core.role, 'leader');
+  assert.deepEqual(
+    [...halted.changes, ...deposed.changes].map(({ request, outcome }) => [request, outcome]),
+    [[7, 'unknown']],
+  );
+});

@@ -206,3 +206,10 @@ describe('a worker that is to take over', () => {
     assert.equal(bench.core.role, 'learner');
   });
 });
+
+test('R31: a leader that halts during a transfer reports that it has kept the leadership', () => {
+  const bench = leading();
+  transfer(bench, 'v1');
+  const halted = bench.receive('scribe:c', { kind: 'commitConflict', term: 1, incarnation: 'w1', committed: at(5, 1) });
+  assert.deepEqual([bench.core.halted, bench.core.role, outcomes(halted)], [5, 'leader', ['kept']]);
+});
