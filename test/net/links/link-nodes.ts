@@ -1,5 +1,6 @@
 /** Nodes that have links and nothing else. Each records the events of its links, and a test can wait for them. */
 
+import { Alarms } from '../../../src/base/alarms/alarms.ts';
 import { type Clock, systemClock } from '../../../src/base/clock.ts';
 import type { Logger } from '../../../src/base/log.ts';
 import type { Peer } from '../../../src/core/effects.ts';
@@ -46,6 +47,7 @@ export class LinkNode {
   onMessage: (key: PeerKey, message: Message) => void = () => undefined;
   /** A logger whose lines are recorded as events. */
   readonly log = this.#recordingLog();
+  readonly alarms: Alarms;
   #address = '';
   #waiting: (() => void)[] = [];
 
@@ -58,7 +60,9 @@ export class LinkNode {
       key,
       address: options.reachedAt ?? '127.0.0.1:0',
     };
+    this.alarms = new Alarms(this.log, options.clock ?? systemClock);
     this.links = new Links({
+      alarms: this.alarms,
       transport: options.transport,
       security: options.security,
       clusterId: options.clusterId ?? CLUSTER,

@@ -173,6 +173,28 @@ for (const choice of ['uws', 'ws'] as const) {
         assert.match(logged.join(), new RegExp(`^two workers run under one id: w at .*${firstAt}`));
     });
 
+    it('R26: a second scribe on a copy of a directory raises the alarm duplicate-server', async () => {
+      const { scribe, worker } = await linked();
+      const copy = node('scribe', 'aa');
+      worker.want(scribe.address, await copy.listen());
+      await worker.until(() => worker.logged.some((line) => line.includes('copies of one directory')));
+      const [alarm] = worker.alarms.list();
+      assert.equal(alarm?.code, 'duplicate-server');
+      assert.ok(alarm.message.includes(scribe.address) && alarm.message.includes(copy.address), alarm.message);
+    });
+
+    it('a peer that breaks the protocol raises the alarm faulty-peer', async () => {
+      const scribe = node('scribe', 'aa');
+      const end = await greeted(await scribe.listen(), WORKER);
+      await end.frameCount(1);
+      end.link!.send(encodeMessage(MESSAGES.appendReply));
+      await end.untilClosed();
+      assert.deepEqual(
+        scribe.alarms.list().map(({ code, message }) => [code, message]),
+        [['faulty-peer', 'worker raw has broken the protocol']],
+      );
+    });
+
     it('the newest link of a peer takes the place of the older one, without a linkDown between', async () => {
       const scribe = node('scribe', 'aa');
       await scribe.listen();

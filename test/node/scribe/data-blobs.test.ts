@@ -200,6 +200,16 @@ describe('data blobs on scribes', { concurrency: true }, () => {
     for (const id of [1, 2, 3]) same(readFileSync(fileOf(0, id)), readFileSync(fileOf(1, id)));
   });
 
+  test('a data blob that no scribe can supply raises the alarm failing-repair, until it arrives', async (context) => {
+    const { all, on, nodes, startWorker } = await startScribes(context);
+    const { index } = await (await startWorker()).propose(Buffer.from('x'));
+    const alarm = () => nodes[0]!.status().alarms?.find(({ code }) => code === 'failing-repair');
+    await on(all).retain({ open: [], index, through: 0, live: [9] });
+    assert.match((await until('the alarm', alarm)).detail ?? '', /data blob 9/);
+    await on([1, 2]).write(9, [SMALL]);
+    await until('the end of the alarm', () => alarm() === undefined || undefined);
+  });
+
   test('only the newest catalog deletes data blobs, on every scribe and only within its range', async (context) => {
     const { all, on, shows, startWorker } = await startScribes(context);
     const client = await startWorker();

@@ -69,3 +69,11 @@ test('a worker takes a snapshot of its live state if the scribes have nothing to
   const next = await startWorker();
   for (const seat of ['1A', '1B', '1C']) assert.equal(await ask(next, seat), 'true');
 });
+
+test('a state that a replay of the log does not reproduce raises the alarm unrepeatable-state', async (context) => {
+  const worker = await (await seatCluster(context)).startWorker({ isErratic: true });
+  await sell(worker, '1A');
+  await assert.rejects(worker.takeSnapshot(), { code: 'SNAPSHOT_REFUSED' });
+  const alarm = worker.alarms.list().find(({ code }) => code === 'unrepeatable-state');
+  assert.match(alarm?.detail ?? '', /the state rebuilt from .* has a different `digest`/);
+});

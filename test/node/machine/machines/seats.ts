@@ -14,6 +14,8 @@ export interface SeatsOptions {
   readonly refusesEmptyQuery?: boolean;
   /** Added to every result, so that workers answer differently. */
   readonly accent?: string;
+  /** If true, the digest differs in each thread, as if the machine were not deterministic. */
+  readonly isErratic?: boolean;
 }
 
 /**
@@ -27,7 +29,7 @@ export default function createSeats(): StateMachine {
   const options: SeatsOptions = JSON.parse(
     process.execArgv.find((flag) => flag.startsWith(FLAG))?.slice(FLAG.length) ?? '{}',
   );
-  const { flaw, shows, accent = '', diesOfEmptyQuery, refusesEmptyQuery } = options;
+  const { flaw, shows, accent = '', diesOfEmptyQuery, refusesEmptyQuery, isErratic } = options;
   let sold = new Set<string>();
   const shown = (way: SeatsOptions['shows'], text: string): string => ((shows ?? way) === way ? text : '');
   return {
@@ -46,7 +48,7 @@ export default function createSeats(): StateMachine {
       if (seat === 'thread and time') return Buffer.from(`${threadId} ${performance.now()}`);
       return Buffer.from(shown('queries', `${sold.has(seat)}`));
     },
-    digest: () => shown('digest', `${sold.size}`),
+    digest: () => shown('digest', `${sold.size}${isErratic === true ? ` in thread ${threadId}` : ''}`),
     *snapshot() {
       const sleeper = new Int32Array(new SharedArrayBuffer(4));
       while (flaw === 'hangs') {
