@@ -57,6 +57,7 @@ const FILES = {
     'embed/forming',
     'embed/forming-options',
     'embed/handlers',
+    'embed/node/removal',
     'embed/node/three',
     'model',
     'native',

@@ -47,7 +47,7 @@ export type {
   StreamAccess,
   StreamsHandlerOptions,
 } from './embed/handlers/options.ts';
-export type { EmbeddedNode, NodeEvents, StopOptions, WhileLeaderOptions } from './embed/node.ts';
+export type { EmbeddedNode, NodeEvents, RemovalOptions, StopOptions, WhileLeaderOptions } from './embed/node.ts';
 export type { NodeStatus } from './embed/requests.ts';
 export { type NodeOptions, startNode } from './embed/start-node.ts';
 export type { WantedState } from './net/links/dialer.ts';

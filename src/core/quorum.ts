@@ -49,6 +49,14 @@ export const isVoteQuorum = (configuration: Configuration, holds: (storageUuid: 
   sets(configuration).every((set) => countOf(set, holds) >= voteQuorumOf(set));
 
 /**
+ * Returns how many more voters may be lost before writes stop, given the voters that are up. The result is negative if
+ * too many are lost already. Writes need a leader, so this counts against the vote quorum, which is never smaller than
+ * the commit quorum. In a joint configuration, the weaker of the two sets of voters decides.
+ */
+export const failureTolerance = (configuration: Configuration, isUp: (storageUuid: StorageUuid) => boolean): number =>
+  Math.min(...sets(configuration).map((set) => countOf(set, isUp) - voteQuorumOf(set)));
+
+/**
  * Returns the highest value that a whole commit quorum has reached. `value` returns a scribe's value, such as an index.
  * For example, the values 9, 7 and 4 give 7 if the commit quorum is two.
  */

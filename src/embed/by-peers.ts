@@ -21,6 +21,7 @@ import { LOOPBACK_ONLY, type Security } from '../net/security.ts';
 import { openSharedPort, type PortShare, type SharedPort } from '../net/shared-port.ts';
 import type { Secret } from '../net/tls/secret.ts';
 import type { ScribeNode } from '../node/scribe/node.ts';
+import { NO_LEADER_HEARD } from '../node/scribe/readiness.ts';
 import type { WorkerNode } from '../node/worker/node.ts';
 import { findCluster, reportUnlisted, whyLeftBehind } from '../ops/bootstrap/discovery.ts';
 import type { Peer } from '../ops/bootstrap/forming.ts';
@@ -32,6 +33,7 @@ import { NO_CLUSTER } from '../ops/bootstrap/peer-query.ts';
 import { PeerWaiter } from '../ops/bootstrap/peer-waiter.ts';
 import { Peering } from '../ops/bootstrap/peering.ts';
 import { checkReachable, type OptionNames, ownPeer, peersAt } from '../ops/bootstrap/peers.ts';
+import { ReplacedHosts } from '../ops/bootstrap/replaced-hosts.ts';
 import { form, readVolume, type Volume } from '../ops/bootstrap/volume.ts';
 import type { JournalIdentity } from '../storage/journal-types.ts';
 
@@ -39,6 +41,8 @@ import type { JournalIdentity } from '../storage/journal-types.ts';
 const WORKER_PORT = 7120;
 /** How often the running servers compare the list of peers with the actual members of the cluster. */
 const CHECK_MILLIS = 5000;
+/** How often a node asks the other servers for their lists of peers, while its own list lacks a voter. */
+const LISTS_MILLIS = 500;
 const POLL_MILLIS = { min: 10, max: 250 };
 /** The id of a scribe that was given neither an address nor peers. Such a scribe listens on a free loopback port. */
 const FIRST = 'first';
@@ -180,6 +184,7 @@ export class Servers {
   #hasFailed = false;
   #port: SharedPort | null = null;
   #joining: Promise<void> | null = null;
+  #replacedHosts: ReplacedHosts | null = null;
   readonly #watches: PeriodicTask[] = [];
   #stopping: Promise<void> | null = null;
 
@@ -220,15 +225,28 @@ export class Servers {
   }
 
   /**
-   * Returns why the node is not ready, or null if it is ready. A scribe that is not a voter yet counts as not ready, so
-   * that a rolling restart waits for it.
+   * Returns why the node is not ready, or null if it is ready. A rollout may wait for this: a node is not ready
+   * while its scribe is no voter, or while its lost disk or a replaced host still counts.
    */
   whyNotReady(): string | null {
     if (this.#stopping !== null) return 'the node was stopped';
     const status = this.scribe?.status();
     const joining = status !== undefined && wantsToJoin(status) ? this.#joiner.why : null;
     if (!this.#hasStarted) return this.#peering.waiter.why ?? 'it is starting';
-    return joining ?? this.worker?.whyNotReady() ?? status?.notReady ?? null;
+    const ofScribe = joining ?? status?.notReady ?? null;
+    const ofWorker = this.worker?.whyNotReady() ?? null;
+    if (ofWorker === null) return ofScribe ?? this.#replacedHosts?.whyNotReady(this.worker) ?? null;
+    return ofScribe === null || ofScribe === NO_LEADER_HEARD ? ofWorker : `${ofScribe}; the worker says: ${ofWorker}`;
+  }
+
+  /** True if this node has the role of a scribe, even if the scribe has not started yet. */
+  get hasScribe(): boolean {
+    return this.#plan.scribe !== null;
+  }
+
+  /** Returns TLS settings with which this node may change the members of the cluster. */
+  operatorIn(clusterId: string): Promise<Security> {
+    return this.#peering.securityOf({ clusterId, role: 'admin', id: 'node' });
   }
 
   /**
@@ -336,6 +354,15 @@ export class Servers {
     const compare = async () => reportUnlisted(peering, scribe);
     const failure = "the scribe cannot compare its list of peers with the cluster's members";
     this.#watches.push(periodicJob(scribe.metrics.alarms, failure, CHECK_MILLIS, compare));
+    const replacedHosts = new ReplacedHosts({
+      peering,
+      scribe,
+      own: { ...own, storageUuid },
+      listed: () => this.#listing.listedPeers?.(),
+    });
+    this.#replacedHosts = replacedHosts;
+    const cannotAsk = 'the scribe cannot ask the other servers for their lists of peers';
+    this.#watches.push(periodicJob(scribe.metrics.alarms, cannotAsk, LISTS_MILLIS, () => replacedHosts.poll()));
   }
 
   /** Makes the scribe a voting member of its cluster, if it is not one yet. */

@@ -33,6 +33,9 @@ export interface ThreadData {
   readonly source: (Omit<MachineSource, 'module'> & { readonly module: string }) | null;
 }
 
+/** The requests that change the cluster. Once such a request is sent, a missed deadline leaves its outcome unknown. */
+const WRITING_REQUESTS: readonly (keyof Requests)[] = ['proposeOutOfLine', 'removeMember', 'leave'];
+
 interface Observer {
   /** Called when the leader, the members or the alarms have changed. */
   viewed(view: View): void;
@@ -100,7 +103,7 @@ export class NodeThread {
     transfer: readonly TransferListItem[] = [],
   ): Promise<Awaited<ReturnType<Requests[Name]>>> {
     return this.caller.request(
-      { name, input, transfer, writes: name === 'proposeOutOfLine' },
+      { name, input, transfer, writes: WRITING_REQUESTS.includes(name) },
       options,
     ) as Promise<never>;
   }

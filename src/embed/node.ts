@@ -21,7 +21,8 @@ import { type Alarm, shown } from '../base/alarms/alarms.ts';
 import { systemClock } from '../base/clock.ts';
 import { ScriptoriumError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
-import { checkArgument, FUNCTION, integer, optionsCheck, SIGNAL } from '../base/options.ts';
+import { BOOLEAN, checkArgument, FUNCTION, integer, optionsCheck, SIGNAL } from '../base/options.ts';
+import { ADDRESS } from '../net/rpc/option-rules.ts';
 import { checkBytes, checkCommand, checkOutOfLineValue } from '../node/client/commands.ts';
 import {
   type Applied,
@@ -75,10 +76,37 @@ export interface StopOptions {
   readonly drainMillis?: number;
 }
 
+/** Options of an embedded node's `removeMember` and `decommission`. */
+export interface RemovalOptions {
+  /**
+   * How long to wait for the removal, in milliseconds: 1 to 600000. After a timeout, the cluster
+   * still continues a change that it has begun.
+   * @defaultValue 60000 ms
+   */
+  readonly deadlineMillis?: number;
+  /**
+   * Whether to remove the member even if that leaves the cluster more vulnerable to the loss of a zone.
+   * @defaultValue false
+   */
+  readonly allowZoneRisk?: boolean;
+}
+
 const DRAIN_MILLIS = 5000;
+const REMOVAL_MILLIS = 60_000;
+/** The deadline of a poll of all servers. A poll has several rounds, and each may wait for a server that hangs. */
+const POLL_MILLIS = 60_000;
 const NO_OPTIONS = {};
 const checkTaskOptions = optionsCheck<WhileLeaderOptions>({ signal: SIGNAL });
 const checkStopOptions = optionsCheck<StopOptions>({ drainMillis: integer(0, 600_000) });
+const checkRemovalOptions = optionsCheck<RemovalOptions>({
+  deadlineMillis: integer(1, 600_000),
+  allowZoneRisk: BOOLEAN,
+});
+
+function removalOf(options: RemovalOptions): Required<RemovalOptions> {
+  checkRemovalOptions(options);
+  return { deadlineMillis: options.deadlineMillis ?? REMOVAL_MILLIS, allowZoneRisk: options.allowZoneRisk ?? false };
+}
 
 /**
  * The node that `startNode` returns. It accepts every call, whether or not it is the leader. A command takes effect at
@@ -201,6 +229,45 @@ export class EmbeddedNode<Of extends MachineType = MachineType>
   async status(): Promise<NodeStatus> {
     const status = await this.#thread.request('status', null);
     return this.#stopping === null ? status : { ...status, notReady: 'the node is stopping' };
+  }
+
+  /**
+   * Asks all servers for their status, and resolves with the number of voters that may still be lost before writes stop.
+   * The number is negative if too many are lost already. A voter that is down, full or behind counts as lost. A server
+   * that does not answer delays the result by a few seconds.
+   * @example const mayStopAnother = (await node.failureTolerance()) >= 1;
+   * @throws UNREACHABLE if the node has not found its cluster yet; CLOSED.
+   */
+  failureTolerance(): Promise<number> {
+    return this.#thread.request('failureTolerance', null, { deadlineMillis: POLL_MILLIS });
+  }
+
+  /**
+   * Removes the member at `address` (see `members`), and resolves when the cluster no longer needs that member's disk.
+   * The removal of a running voter is refused if other voters are down, and the cluster could then bear no further loss.
+   * A removed node joins again if it is restarted while it is among the peers.
+   * @example await node.removeMember('10.0.0.3:7101');
+   * @throws CHANGE_REFUSED if the removal is unsafe, or another change is under way; BAD_OPTION if no member is at the
+   * address; NO_LEADER, UNREACHABLE, CLOSED. After an error with the outcome `unknown`, look at `members`.
+   */
+  async removeMember(address: string, options: RemovalOptions = NO_OPTIONS): Promise<void> {
+    checkArgument('address', address, ADDRESS);
+    const removal = removalOf(options);
+    await this.#thread.request('removeMember', { address, ...removal }, { deadlineMillis: removal.deadlineMillis });
+  }
+
+  /**
+   * Takes this node out of the cluster for good: removes it from the voters as `removeMember` does, and then calls
+   * `stop`, which hands over leadership. When the promise resolves, the node's directory may be deleted. If it rejects,
+   * the node keeps running, and the call may be repeated. Afterwards, take the node out of the other nodes' `peers`.
+   * @example await node.decommission();
+   * @throws CHANGE_REFUSED if the removal is unsafe, or the node is still joining or is the last voter; BAD_OPTION,
+   * NO_LEADER, UNREACHABLE, CLOSED.
+   */
+  async decommission(options: RemovalOptions = NO_OPTIONS): Promise<void> {
+    const removal = removalOf(options);
+    await this.#thread.request('leave', removal, { deadlineMillis: removal.deadlineMillis });
+    await this.stop();
   }
 
   /**

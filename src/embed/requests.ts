@@ -9,6 +9,7 @@ import type { ScribeStatus, WorkerStatus } from '../net/status/status.ts';
 import type { CallOptions } from '../node/client/log-service.ts';
 import type { WorkerNode } from '../node/worker/node.ts';
 import { HANDLER_REQUESTS } from './handlers/requests.ts';
+import { MEMBER_REQUESTS } from './member-requests.ts';
 import type { Servers } from './servers.ts';
 
 export interface RequestContext {
@@ -26,7 +27,10 @@ export interface RequestContext {
 
 /** What `status` of an embedded node resolves with. */
 export interface NodeStatus {
-  /** Why the node cannot serve now; null if it can. Use it to answer a readiness probe. */
+  /**
+   * Why the node is not ready; null if it is. Use it to answer a readiness probe. A node is not ready if it cannot serve,
+   * or while its lost disk or a replaced host still counts as a voter.
+   */
   readonly notReady: string | null;
   /** The scribe's status, as in `scriptorium status --json`; null until it runs, or if the node has no scribe. */
   readonly scribe: ScribeStatus | null;
@@ -42,6 +46,7 @@ interface OutOfLineInput {
 
 export const REQUESTS = {
   ...HANDLER_REQUESTS,
+  ...MEMBER_REQUESTS,
 
   ready: ({ ready }: RequestContext, _: null) => ready(),
 

@@ -5,6 +5,7 @@ import fc from 'fast-check';
 import { MAX_SCRIBES } from '../../src/core/limits.ts';
 import {
   commitValue,
+  failureTolerance,
   isCommitQuorum,
   isMember,
   isVoteQuorum,
@@ -246,4 +247,23 @@ test("R26: the compiler rejects a scribe's name as a storage uuid, and a term as
   // @ts-expect-error: the two are the wrong way round
   const swapped: EntryId = { index: term, term: index };
   assert.deepEqual(swapped, { index: 7, term: 3 });
+});
+
+describe('the failure tolerance', () => {
+  const setOf = (...numbers: number[]): Voters => ({ scribes: numbers.map(member) });
+  const CASES: readonly (readonly [name: string, configuration: Configuration, down: number[], expected: number])[] = [
+    ['of one voter is 0', setOf(0), [], 0],
+    ['of four voters is 1', setOf(0, 1, 2, 3), [], 1],
+    ['falls with each voter that is down', setOf(0, 1, 2, 3, 4), [4], 1],
+    ['is negative without a quorum', setOf(0, 1, 2), [1, 2], -1],
+    ['counts against a fixed vote quorum', { ...setOf(0, 1, 2, 3, 4), quorums: { commit: 2, vote: 4 } }, [], 1],
+    ['ignores a scribe that is still joining', { ...setOf(0, 1, 2), target: setOf(1, 2, 3) }, [0], 0],
+    ['of a joint configuration can depend on the old voters', { ...setOf(1, 2, 3), outgoing: setOf(0, 1, 2) }, [0], 0],
+    ['of a joint configuration can depend on the new voters', { ...setOf(1, 2, 3), outgoing: setOf(0, 1, 2) }, [3], 0],
+  ];
+  for (const [name, configuration, down, expected] of CASES)
+    test(name, () => {
+      const isUp = (uuid: string): boolean => !down.some((at) => member(at).storageUuid === uuid);
+      assert.equal(failureTolerance(configuration, isUp), expected);
+    });
 });

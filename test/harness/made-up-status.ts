@@ -128,6 +128,7 @@ export const madeUpCluster = (given: Partial<ClusterStatus>): ClusterStatus => {
     term: 7,
     leader: workers[0]?.workerId ?? null,
     quorum: true,
+    failureTolerance: 1,
     commitIndex: 5,
     appliedIndex: 5,
     configuration: madeUpConfiguration('a', 'b', 'c'),

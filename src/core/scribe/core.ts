@@ -61,6 +61,7 @@ import {
   ORIGIN,
   type SnapshotBase,
   type Term,
+  type Voters,
   type WorkerIdentity,
 } from '../types.ts';
 import { decideVote } from '../vote-rule.ts';
@@ -136,6 +137,14 @@ export class ScribeCore {
   }
   get configuration(): LoggedConfiguration {
     return this.#membership.logged;
+  }
+  /**
+   * The voters before any change that this scribe does not know to be complete and committed. A quorum of these voters
+   * may still be needed to elect a leader.
+   */
+  get settledVoters(): Voters['scribes'] {
+    const committed = this.#log.configurationAt(this.#commit.index)?.configuration;
+    return (committed?.outgoing ?? committed)?.scribes ?? [];
   }
   /** The newest known configuration, used to find other scribes. It may come from a leader instead of the log. */
   get peers(): LoggedConfiguration {

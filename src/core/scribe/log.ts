@@ -93,6 +93,12 @@ export class ScribeLog {
     return this.#configurations.findLast((found): found is LoggedConfiguration => found.configuration !== null);
   }
 
+  /** The newest readable configuration at or before `index`. If there is none, the oldest readable configuration. */
+  configurationAt(index: Index): LoggedConfiguration | undefined {
+    const readable = this.#configurations.filter((found): found is LoggedConfiguration => found.configuration !== null);
+    return readable.findLast(({ id }) => id.index <= index) ?? readable[0];
+  }
+
   /** True if the newest configuration is unreadable on disk. The scribe then does not know who is a member (R29). */
   get isConfigurationLost(): boolean {
     return this.#configurations.at(-1)?.configuration === null;

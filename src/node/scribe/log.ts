@@ -19,7 +19,7 @@ import type { Peer, ScribeOptions, ScribeStart } from '../../core/effects.ts';
 import type { Message, PeerKey } from '../../core/messages.ts';
 import { isNonVoter } from '../../core/quorum.ts';
 import { scribeTiming } from '../../core/timing.ts';
-import type { Configuration, Index } from '../../core/types.ts';
+import type { Configuration, Index, ScribeMember } from '../../core/types.ts';
 import { Links } from '../../net/links/links.ts';
 import type { Listener } from '../../net/links/transport/transport.ts';
 import type { Access } from '../../net/security.ts';
@@ -125,6 +125,11 @@ export class ScribeLog implements HostedLog {
     return this.#driver.core.configuration.configuration;
   }
 
+  /** The voters before any change that is not known to be complete and committed. */
+  get settledVoters(): readonly ScribeMember[] {
+    return this.#driver.core.settledVoters;
+  }
+
   /** Returns the status of the scribe, which combines the status of this log with that of its host. */
   status(): ScribeStatus {
     const { hardState, tail, durableTail, commit, configuration, membershipState, leader, damaged, following } =
@@ -134,6 +139,7 @@ export class ScribeLog implements HostedLog {
     const { logStart, bytes: logBytes } = this.#store.state();
     const state = this.#driver.stopped ? 'failed' : membershipState;
     const ofHost = this.#host.status();
+    const isSettled = this.settledVoters.some((voter) => voter.storageUuid === storageUuid);
     return {
       scribeId,
       storageUuid,
@@ -148,7 +154,7 @@ export class ScribeLog implements HostedLog {
       ...this.#logStart.status,
       commitIndex: commit.index,
       state,
-      notReady: this.#readiness.whyNot({ state, noSpace: ofHost.noSpace }, following, systemClock.now()),
+      notReady: this.#readiness.whyNot({ state, noSpace: ofHost.noSpace, isSettled }, following, systemClock.now()),
       configuration: { index: configuration.id.index, ...configuration.configuration },
       damaged,
       snapshot: newest === null ? null : { ...newest.id, machine: newest.machine, bytes: newest.bytes },

@@ -19,7 +19,7 @@
 import type { Alarm } from '../../base/alarms/alarms.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { checkServerRuntime } from '../../base/runtime.ts';
-import type { Configuration } from '../../core/types.ts';
+import type { Configuration, ScribeMember } from '../../core/types.ts';
 import type { Security, SharingSecurity } from '../../net/security.ts';
 import type { ScribeStatus } from '../../net/status/status.ts';
 import { CLUSTER_SUBLOG, type RecoveryReport } from '../../storage/journal-types.ts';
@@ -84,8 +84,16 @@ export class ScribeNode {
    * The part of the status that is cheap enough to read whenever the scribe's state changes.
    * @internal
    */
-  get summary(): { readonly configuration: Configuration; readonly alarms: readonly Alarm[] } {
-    return { configuration: this.#log.configuration, alarms: this.#host.alarms };
+  get summary(): {
+    readonly configuration: Configuration;
+    readonly settledVoters: readonly ScribeMember[];
+    readonly alarms: readonly Alarm[];
+  } {
+    return {
+      configuration: this.#log.configuration,
+      settledVoters: this.#log.settledVoters,
+      alarms: this.#host.alarms,
+    };
   }
 
   /** What `scriptorium status --json` shows of this scribe. */

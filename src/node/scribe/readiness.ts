@@ -1,7 +1,10 @@
 /**
- * Decides whether a scribe is ready: it is a healthy member, follows a leader, and has caught up with the committed
+ * Decides whether a scribe is ready: it is a healthy voter, follows a leader, and has caught up with the committed
  * log. A rolling restart waits for this before it stops the next scribe. The scribe learns the commit index from the
  * messages that the leader sends anyway, so the check needs no request.
+ *
+ * A new scribe votes as soon as the joint configuration is in its log. But the disk that it replaces counts until the
+ * final configuration is committed. Losing a second disk before then could end the quorum, so the scribe is not ready.
  */
 import type { ScribeCore } from '../../core/scribe/core.ts';
 import type { Index } from '../../core/types.ts';
@@ -10,7 +13,15 @@ import type { ScribeStatus } from '../../net/status/status.ts';
 /** After this many election timeouts of silence, the leader is assumed to be gone, or to ignore this scribe. */
 const SILENCES = 4;
 
+/** The reason that a scribe gives if it lacks only a leader. A worker can say why there is no leader. */
+export const NO_LEADER_HEARD = 'this scribe hears from no leader';
+
 type Following = ScribeCore['following'];
+
+interface Condition extends Pick<ScribeStatus, 'state' | 'noSpace'> {
+  /** True if the change that made this scribe a voter is complete and committed. */
+  readonly isSettled: boolean;
+}
 
 export class ScribeReadiness {
   /**
@@ -30,15 +41,12 @@ export class ScribeReadiness {
   }
 
   /** Returns the reason why the scribe is not ready; null if it is ready. */
-  whyNot(
-    { state, noSpace }: Pick<ScribeStatus, 'state' | 'noSpace'>,
-    following: Following,
-    now: number,
-  ): string | null {
+  whyNot({ state, noSpace, isSettled }: Condition, following: Following, now: number): string | null {
     if (state !== 'ok') return `this scribe is ${state}`;
     if (noSpace) return "this scribe's disk is full";
     if (following === null || now - following.lastMessageAt > SILENCES * following.leaderTimeoutMillis)
-      return 'this scribe hears from no leader';
+      return NO_LEADER_HEARD;
+    if (!isSettled) return 'the change that adds this scribe is not committed yet, so the former voters still count';
     const { agreed, commit } = following;
     const isBehind = agreed < (this.#commitSamples[0] ?? commit);
     return isBehind ? `behind: it has ${agreed} of ${commit} committed entries` : null;

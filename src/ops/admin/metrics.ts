@@ -158,8 +158,9 @@ export function scribeMetrics(
   ];
 }
 
-/** The input of the gauge `scriptorium_alarms`. */
-interface ClusterAlarms {
+/** What the leader reports of the whole cluster. */
+interface ClusterHealth {
+  readonly failureTolerance: number;
   /** The alarms that are raised now, anywhere in the cluster. */
   readonly raised: readonly Alarm[];
   /** The kinds of alarms that this worker and its services can raise. */
@@ -170,7 +171,7 @@ interface ClusterAlarms {
  * Counts the raised alarms by code and severity. A known kind of alarm that is not raised gets the count 0, so that its
  * time series exists before the alarm is first raised.
  */
-function countsOf({ raised, kinds }: ClusterAlarms): readonly MetricSample[] {
+function countsOf({ raised, kinds }: ClusterHealth): readonly MetricSample[] {
   const builtIn = Object.entries(DERIVED_ALARMS).map(([code, { severity }]) => ({ code, severity }));
   const counts = new Map<string, MetricSample>();
   const add = ({ code, severity }: Pick<Alarm, 'code' | 'severity'>, count: number): void => {
@@ -182,12 +183,12 @@ function countsOf({ raised, kinds }: ClusterAlarms): readonly MetricSample[] {
   return [...counts.values()];
 }
 
-/** Returns the metrics of a worker. `certificate` is null without TLS, and `alarms` is null unless the worker leads. */
+/** Returns the metrics of a worker. `certificate` is null without TLS, and `health` is null unless the worker leads. */
 export function workerMetrics(
   status: WorkerStatus,
   metrics: WorkerMetrics,
   certificate: Certificate | null,
-  alarms: ClusterAlarms | null,
+  health: ClusterHealth | null,
   ofServices: readonly ServiceMetric[],
 ): readonly Metric[] {
   const { workerId: id, tailIndex, commitIndex, memory } = status;
@@ -244,7 +245,12 @@ export function workerMetrics(
     gauge(
       'scriptorium_alarms',
       'Alarms in the whole cluster, by code and severity. Only on the leader.',
-      alarms === null ? [] : countsOf(alarms),
+      health === null ? [] : countsOf(health),
+    ),
+    gauge(
+      'scriptorium_failure_tolerance',
+      'How many more voters may be lost before writes stop. Only on the leader.',
+      health?.failureTolerance ?? [],
     ),
     gauge('scriptorium_worker_sessions', 'Sessions of clients in the state.', status.sessions),
     ...ofServices,

@@ -57,10 +57,10 @@ export function adminOfWorker(
     metrics: async () => {
       // Only the leader polls the cluster for alarms. A scrape of all servers thus costs one poll, and Prometheus sees
       // each alarm only once.
-      const leads = node.status().role === 'leader';
-      const alarms = leads ? { raised: (await overview()).alarms, kinds: node.alarms.kinds } : null;
+      const seen = node.status().role === 'leader' ? await overview() : null;
+      const health = seen && { failureTolerance: seen.failureTolerance, raised: seen.alarms, kinds: node.alarms.kinds };
       const ofServices = [...Object.values(ports).flatMap((port) => port.metrics()), ...node.serviceMetrics()];
-      return workerMetrics(node.status(), node.metrics, security.credentials, alarms, ofServices);
+      return workerMetrics(node.status(), node.metrics, security.credentials, health, ofServices);
     },
     cluster: dashboardOf(overview),
   };

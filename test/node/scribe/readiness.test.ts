@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ScribeReadiness } from '../../../src/node/scribe/readiness.ts';
 
-const SOUND = { state: 'ok', noSpace: false } as const;
+const SOUND = { state: 'ok', noSpace: false, isSettled: true } as const;
 const led = (agreed: number, commit: number) => ({ agreed, commit, lastMessageAt: 1000, leaderTimeoutMillis: 300 });
 
 test('a scribe is ready only if it has recently received a message from a leader', () => {
@@ -33,4 +33,9 @@ test('a scribe whose link broke is not ready until it has caught up again', () =
   readiness.sample(led(5, 5));
   readiness.forget();
   assert.match(readiness.whyNot(SOUND, led(5, 105), 1000) ?? '', /behind/);
+});
+
+test('a new voter is not ready while the former voters still count', () => {
+  const readiness = new ScribeReadiness();
+  assert.match(readiness.whyNot({ ...SOUND, isSettled: false }, led(5, 5), 1000) ?? '', /former voters still count/);
 });

@@ -49,7 +49,7 @@ function print(): Promise<string> {
     madeUpWorker({ role: 'leader', memory: { share: 0.5, limitBytes: 1 }, scribes, services }),
     record,
     { endsMillis: 9000 },
-    { raised: checkHealth({ cluster: madeUpCluster({ quorum: false }) }), kinds: alarms.kinds },
+    { failureTolerance: 1, raised: checkHealth({ cluster: madeUpCluster({ quorum: false }) }), kinds: alarms.kinds },
     [...logsMetrics(logs, 0), ...archiveMetrics(undefined), ...http],
   );
   const scribe = scribeMetrics(madeUpScribe({}), new ScribeMetrics(new ManualClock(), silentLogger), null);

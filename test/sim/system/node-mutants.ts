@@ -17,6 +17,13 @@ export const NODE_MUTANTS: readonly SystemMutant[] = [
     ),
   },
   {
+    name: 'a new voter is ready in the joint configuration',
+    scenario: 'stalledExchange',
+    caughtBy: 'ready-too-early',
+    seed: 1,
+    patches: [{ file: 'node/scribe/readiness.js', find: 'if (!isSettled)', replace: 'if (false)' }],
+  },
+  {
     name: 'a worker stays in a cluster that most of its peers are not in',
     scenario: 'wipedNode',
     caughtBy: 'second-cluster-serves',

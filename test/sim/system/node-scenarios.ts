@@ -53,6 +53,39 @@ export async function wipedNode(world: World): Promise<void> {
   await workload.check();
 }
 
+/**
+ * Disks are exchanged one at a time, each as soon as the previous node is ready. While the first blank node copies the
+ * log, the disk of a third node stalls, so that the joint configuration cannot be committed.
+ */
+export async function stalledExchange(world: World): Promise<void> {
+  const { cluster, workload, a, b, c } = begin(world);
+  await cluster.complete();
+  workload.write();
+  await workload.demandWrites(20, PROGRESS);
+  await workload.rest();
+  cluster.wipe(a);
+  cluster.startWorker(a);
+  const statusOf = (node: Worker) => cluster.serversOf(node)?.scribe?.status();
+  demand(await world.until(60_000, () => statusOf(a)?.state === 'joining', 1), PROGRESS, () => 'no scribe is joining');
+  cluster.volumeOf(a).delayMillis = 500;
+  const isBegun = (): boolean => statusOf(c)!.commitIndex >= statusOf(c)!.configuration.index;
+  await world.until(10_000, () => statusOf(c)!.configuration.target !== undefined && isBegun(), 1);
+  cluster.volumeOf(c).delayMillis = Number.POSITIVE_INFINITY;
+  cluster.volumeOf(a).delayMillis = 0;
+  const whyNot = () => cluster.serversOf(a)!.whyNotReady();
+  const isJoint = await world.until(20_000, () => statusOf(a)?.configuration.outgoing !== undefined, 1);
+  demand(isJoint, PROGRESS, () => `the joint configuration has not reached the blank node: ${whyNot()}`);
+  const isEarly = await world.until(10_000, () => whyNot() === null, 5);
+  demand(!isEarly, 'ready-too-early', () => `${a.name} is ready while its lost disk still counts`);
+  cluster.volumeOf(c).delayMillis = 0;
+  demand(await world.until(60_000, () => whyNot() === null, 1), PROGRESS, () => `${whyNot()}`);
+  cluster.wipe(b);
+  await cluster.complete();
+  workload.write();
+  await workload.demandWrites(5, PROGRESS);
+  await workload.check();
+}
+
 /** A cluster of one moves and grows to three. Blank nodes wait for it, and copies of its directory are refused. */
 export async function grownNode(world: World): Promise<void> {
   const { cluster, workload, a, b, c } = begin(world);

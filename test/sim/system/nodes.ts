@@ -55,7 +55,11 @@ export class Nodes extends Cluster {
   }
 
   copyOf(node: Worker): Disk {
-    return this.world.disks.get(this.#pathOf(node))!.copy();
+    return this.volumeOf(node).copy();
+  }
+
+  volumeOf(node: Worker): Disk {
+    return this.world.disks.get(this.#pathOf(node))!;
   }
 
   serversOf({ process }: Worker): Servers | undefined {

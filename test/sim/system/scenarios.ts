@@ -24,7 +24,7 @@ import {
   outOfLineValues,
   scatteredOutOfLineValues,
 } from './log-scenarios.ts';
-import { grownNode, mislistedNode, wipedNode } from './node-scenarios.ts';
+import { grownNode, mislistedNode, stalledExchange, wipedNode } from './node-scenarios.ts';
 import { coldExport, survivorAhead, survivorBehind } from './recovery-scenarios.ts';
 import {
   divergedReplay,
@@ -570,6 +570,7 @@ export const SCENARIOS = {
   survivorAhead,
   survivorBehind,
   wipedNode,
+  stalledExchange,
   grownNode,
   mislistedNode,
   fleetLife,

@@ -206,6 +206,7 @@ function printStatus(status: ClusterStatus, alarms: readonly Alarm[]): void {
         ...rows,
       ]),
     );
+  print(`failure tolerance: ${status.failureTolerance} (how many more voters may be lost before writes stop)`);
   for (const line of describeServices(status.workers).lines) print(printable(line));
   for (const line of describeSpares(status.workers)) print(printable(line));
   for (const line of brokenLines(status.brokenLinks)) print(printable(line));

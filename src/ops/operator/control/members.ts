@@ -242,8 +242,16 @@ export async function completeMembershipChange(
   const end = systemClock.now() + deadlineMillis;
   const leaving = 'scribeId' in change ? change.scribeId : undefined;
   const leavingUuid = leader.status.configuration.scribes.find(({ scribeId }) => scribeId === leaving)?.storageUuid;
-  for (let asked = leader; ; asked = await findLeader(contacts)) {
-    if (asked !== leader && isComplete(change, leavingUuid, asked.status.configuration)) return asked;
+  const findLeaderAgain = (outcome: 'executed' | 'unknown'): Promise<Leader> =>
+    findLeader(contacts).catch((cause: unknown) => {
+      if (!isScriptoriumError(cause)) throw cause;
+      const what = outcome === 'executed' ? 'the change is complete' : 'the change may still complete';
+      throw new ScriptoriumError(cause.code, `${what}, but now ${cause.message}`, { cause, outcome });
+    });
+  for (let asked = leader; ; asked = await findLeaderAgain('unknown')) {
+    const { configuration, commitIndex } = asked.status;
+    const isCommitted = commitIndex >= configuration.index;
+    if (asked !== leader && isCommitted && isComplete(change, leavingUuid, configuration)) return asked;
     await using client = await Client.connect({
       workers: [asked.address],
       clusterId: contacts.clusterId,
@@ -251,9 +259,10 @@ export async function completeMembershipChange(
     });
     try {
       await client.changeMembers(change, { deadlineMillis: Math.max(1, end - systemClock.now()) });
-      return await findLeader(contacts);
     } catch (error) {
       if (!isScriptoriumError(error) || !OUTCOME_UNKNOWN.has(error.code) || systemClock.now() >= end) throw error;
+      continue;
     }
+    return await findLeaderAgain('executed');
   }
 }

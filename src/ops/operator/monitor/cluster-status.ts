@@ -9,8 +9,8 @@
  */
 import { pause } from '../../../base/clock.ts';
 import type { ErrorCode } from '../../../base/errors.ts';
-import { isCommitQuorum, membersOf } from '../../../core/quorum.ts';
-import type { ScribeMember } from '../../../core/types.ts';
+import { failureTolerance, isCommitQuorum, membersOf } from '../../../core/quorum.ts';
+import type { ScribeMember, StorageUuid } from '../../../core/types.ts';
 import { hostAndPort, workerAt } from '../../../net/address.ts';
 import { isRefusal } from '../../../net/rpc/connection.ts';
 import {
@@ -55,6 +55,8 @@ export interface ClusterStatus {
   readonly leader: string | null;
   /** True if a quorum of scribes answers and has disk space, so that new log entries can be committed. */
   readonly quorum: boolean;
+  /** How many more voters may be lost before writes stop. Negative if too many are lost already. */
+  readonly failureTolerance: number;
   readonly commitIndex: number;
   /** The highest index that any worker has applied; null if no worker has answered. */
   readonly appliedIndex: number | null;
@@ -94,6 +96,19 @@ export const canStore = (scribe: ScribeStatus, leader: WorkerStatus | null): boo
   scribe.state === 'ok' && !scribe.noSpace && !isFenced(scribe, leader);
 
 export const answered = (report: ScribeReport): report is ScribeStatus => report.state !== 'unreachable';
+
+/** Returns the scribes that a quorum can rely on now: they can store entries, and keep up with the leader, if any. */
+export function countingAmong({ scribes, workers }: Pick<ClusterStatus, 'scribes' | 'workers'>): Set<StorageUuid> {
+  const leader = leaderAmong(workers);
+  const keepsUp = ({ scribeId, notReady }: ScribeStatus): boolean =>
+    leader === null ||
+    (notReady === null &&
+      leader.scribes.some(
+        (follower) => follower.scribeId === scribeId && follower.durableIndex >= leader.settledIndex,
+      ));
+  const counting = scribes.filter(answered).filter((scribe) => canStore(scribe, leader) && keepsUp(scribe));
+  return new Set(counting.map(({ storageUuid }) => storageUuid));
+}
 
 /** Returns the addresses of the workers that a server knows of. */
 const linkedTo = ({ leader, workers }: Pick<ScribeStatus, 'leader' | 'workers'>): readonly string[] =>
@@ -232,12 +247,14 @@ function summarize({
   const reports = scribes.filter(answered);
   const leader = leaderAmong(workers);
   const storing = new Set(reports.filter((scribe) => canStore(scribe, leader)).map((scribe) => scribe.storageUuid));
+  const counting = countingAmong({ scribes, workers });
   const silent = others.flatMap(([address, answer]) => ('why' in answer ? { address, why: answer.why } : []));
   return {
     clusterId: clusterId ?? workers[0]?.clusterId ?? null,
     term: Math.max(0, ...reports.map(({ term }) => term), ...workers.map(({ term }) => term)),
     leader: leader?.workerId ?? null,
     quorum: configuration !== null && isCommitQuorum(configuration, (uuid) => storing.has(uuid)),
+    failureTolerance: failureTolerance(configuration ?? { scribes: [] }, (uuid) => counting.has(uuid)),
     commitIndex: Math.max(
       0,
       ...reports.map((server) => server.commitIndex),

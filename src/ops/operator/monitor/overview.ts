@@ -67,6 +67,8 @@ export interface Overview {
   readonly clusterId: string;
   readonly health: Health;
   readonly alarms: readonly Alarm[];
+  /** How many more voters may be lost before writes stop. */
+  readonly failureTolerance: number;
   readonly term: number;
   readonly commitIndex: number;
   /** The leader, or null if there is none. `change` tells how it became leader, and is null if no server remembers. */
@@ -181,6 +183,7 @@ export function overviewOf(status: ClusterStatus): Overview {
     clusterId: status.clusterId ?? 'unknown',
     health: healthOf(alarms),
     alarms,
+    failureTolerance: status.failureTolerance,
     term: status.term,
     commitIndex: status.commitIndex,
     leader:
