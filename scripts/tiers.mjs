@@ -54,6 +54,7 @@ const FILES = {
     'cli',
     'crash',
     'e2e',
+    'embed/changing-secret',
     'embed/forming',
     'embed/forming-options',
     'embed/handlers',

@@ -12,6 +12,7 @@ import { Secret } from '../net/tls/secret.ts';
 import { startAdminServer } from '../ops/admin/admin-server.ts';
 import { adminOfNode } from '../ops/admin/nodes.ts';
 import { orStop, serve, waitForStopSignal } from './lifetime.ts';
+import { badOption } from './options/options.ts';
 
 /** The flag for each option, so that error messages name what the user has typed. */
 const NAMES = {
@@ -29,7 +30,7 @@ const NAMES = {
  * `--address` in `scriptorium node`, and `--advertise` in `scriptorium scribe` and `scriptorium worker`.
  */
 type Given = Pick<Plan, 'peers' | 'listen'> &
-  Readonly<Record<'secretFile' | 'admin', string | undefined>> &
+  Readonly<Record<'secretFile' | 'previousSecretFile' | 'admin', string | undefined>> &
   ({ readonly address: string | undefined } | { readonly advertise: string | undefined });
 
 /**
@@ -44,9 +45,11 @@ export async function startByPeers(
   roles: Pick<Plan, 'scribe' | 'worker'>,
   log: Logger,
 ): Promise<{ readonly servers: Servers; readonly ended: Promise<unknown> } | null> {
-  const { peers, listen, secretFile, admin } = given;
+  const { peers, listen, secretFile, previousSecretFile, admin } = given;
+  if (secretFile === undefined && previousSecretFile !== undefined)
+    throw badOption('--previous-secret-file needs --secret-file');
   const [name, address] = 'address' in given ? ['--address', given.address] : ['--advertise', given.advertise];
-  const secret = secretFile === undefined ? null : await Secret.read(secretFile);
+  const secret = secretFile === undefined ? null : await Secret.read(secretFile, previousSecretFile);
   await waitForAddresses([listen, admin], log);
   // In a container this process may be PID 1, for which Linux drops every signal that has no handler. So install the
   // handlers now, or nothing could interrupt the wait for the peers.

@@ -23,6 +23,7 @@ import type { Secret } from '../net/tls/secret.ts';
 import type { ScribeNode } from '../node/scribe/node.ts';
 import { NO_LEADER_HEARD } from '../node/scribe/readiness.ts';
 import type { WorkerNode } from '../node/worker/node.ts';
+import { signUnderNewSecret } from '../ops/bootstrap/changed-secret.ts';
 import { findCluster, reportUnlisted, whyLeftBehind } from '../ops/bootstrap/discovery.ts';
 import type { Peer } from '../ops/bootstrap/forming.ts';
 import { IssuedCertificates } from '../ops/bootstrap/issued-certificates.ts';
@@ -319,7 +320,11 @@ export class Servers {
     const own = given ?? { scribeId: FIRST, address: addressOf(listen.host, listen.port) };
     this.address = own.address;
     const hosts = [splitAddress(own.address).host];
-    this.security = await peering.securityOf({ clusterId: NO_CLUSTER, role: 'scribe', id: own.scribeId }, hosts);
+    this.security = await peering.securityOf(
+      { clusterId: NO_CLUSTER, role: 'scribe', id: own.scribeId },
+      hosts,
+      peering.log,
+    );
     const localVolume = { ...role, own, listen };
     // Keep a wiped member of an existing cluster from forming a new cluster alone. `mayBeMissed` means that this scribe
     // could be such a member, started without its peers by mistake. `form` then waits for as long as servers of an
@@ -337,6 +342,7 @@ export class Servers {
     await checkOwnership(peering, localVolume, formatted);
     if (!peering.usesTls) await runWithoutSecret(peering, localVolume, formatted);
     else await takeFirstSecret(peering, localVolume, formatted);
+    await signUnderNewSecret(peering, localVolume, formatted);
     const { clusterId, scribeId, storageUuid } = formatted;
     const tls = await peering.securityOf({ clusterId, role: 'scribe', id: scribeId }, hosts, peering.log);
     this.#proceed();

@@ -18,7 +18,8 @@ export async function launch(options: NodeOptions): Promise<EmbeddedNode> {
       'BAD_OPTION',
       'settings: this option requires a state machine; pass `machine` too, or leave out `settings`',
     );
-  const source = machine === undefined ? null : await sourceOf(machine, settings.secret, machineSettings);
+  const secrets = [settings.secret, settings.previousSecret];
+  const source = machine === undefined ? null : await sourceOf(machine, secrets, machineSettings);
   checkServerRuntime();
   const log = detached(logger ?? stderrLogger(settings.address));
   const thread = new NodeThread(settings, source, log);

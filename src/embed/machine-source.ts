@@ -9,10 +9,10 @@ import type { MachineOptions } from '../node/machine/host.ts';
 export type MachineSource = MachineOptions & { readonly bundle?: Bundle };
 
 /**
- * Bundles the state machine, and checks that neither its code nor its settings contain the cluster's `secret`. Rejects
+ * Bundles the state machine, and checks that neither its code nor its settings contain one of the `secrets`. Rejects
  * with BAD_OPTION, or with STATE_MACHINE_FAILED if a file of the module is missing or has an error.
  */
-export async function sourceOf(machine: unknown, secret?: unknown, settings?: unknown): Promise<MachineSource> {
+export async function sourceOf(machine: unknown, secrets?: unknown, settings?: unknown): Promise<MachineSource> {
   const hasOptions = typeof machine === 'object' && machine !== null && 'module' in machine;
   const options = (hasOptions ? machine : { module: machine }) as MachineOptions;
   if (options.settings !== undefined)
@@ -30,12 +30,13 @@ export async function sourceOf(machine: unknown, secret?: unknown, settings?: un
   if (options.version !== undefined && options.module instanceof URL) return options;
   const { releaseOf } = await import('../apps/typed/release/release.ts');
   const release = await releaseOf(options.module, settings);
-  if (spellingsOf(secret).some((text) => release.bundle.settings?.includes(text)))
+  const spellings = [secrets].flat().flatMap(spellingsOf);
+  if (spellings.some((text) => release.bundle.settings?.includes(text)))
     throw new ScriptoriumError(
       'BAD_OPTION',
       'settings: they contain the secret, and would be stored on the scribes and in archives; remove the secret',
     );
-  if (!spellingsOf(secret).some((text) => release.bundle.text.includes(text))) return { ...options, ...release };
+  if (!spellings.some((text) => release.bundle.text.includes(text))) return { ...options, ...release };
   const why = 'its code contains the secret, and would be stored on the scribes and in archives';
   throw new ScriptoriumError('BAD_OPTION', `machine: ${why}; keep the secret out of the files that it imports`);
 }

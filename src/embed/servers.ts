@@ -1,5 +1,6 @@
 /** Checks the settings of an embedded node, and starts its scribe and its worker. This runs in the node's thread. */
 import { resolve } from 'node:path';
+import { ScriptoriumError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import {
   ANYTHING,
@@ -47,6 +48,7 @@ const checkSettings = optionsCheck<NodeSettings>({
   listen: ADDRESS,
   peers: arrayOf('an array of host:port', ADDRESS),
   secret: ANYTHING, // `Secret.from` checks it; a rule's error message would reveal the secret
+  previousSecret: ANYTHING,
   tls: TEXT,
   insecure: BOOLEAN,
   neverForm: BOOLEAN,
@@ -85,7 +87,9 @@ export async function startServers(settings: NodeSettings, context: Context): Pr
   workerTiming(settings);
   proposalLimits(settings);
   checkServerRuntime();
-  const { address, listen, peers = [], secret, roles = ['scribe', 'worker'] } = settings;
+  const { address, listen, peers = [], secret, previousSecret, roles = ['scribe', 'worker'] } = settings;
+  if (secret === undefined && previousSecret !== undefined)
+    throw new ScriptoriumError('BAD_OPTION', 'previousSecret: it requires secret');
   if (!roles.includes('scribe')) checkArgument('address', address, ADDRESS);
   if (roles.includes('worker')) await checkArchiveOptions(settings.archive);
   return await Servers.start({
@@ -94,7 +98,8 @@ export async function startServers(settings: NodeSettings, context: Context): Pr
     peers,
     scribe: roles.includes('scribe') ? scribeOf(settings, context) : null,
     worker: roles.includes('worker') ? workerOf(settings, context) : null,
-    secret: secret === undefined ? null : await (await import('../net/tls/secret.ts')).Secret.from(secret),
+    secret:
+      secret === undefined ? null : await (await import('../net/tls/secret.ts')).Secret.from(secret, previousSecret),
     tls: settings.tls,
     insecure: settings.insecure,
     names: NAMES,
@@ -124,6 +129,7 @@ function workerOf(settings: NodeSettings, { log: logger, bundle }: Context): Wor
     listen,
     peers,
     secret,
+    previousSecret,
     tls,
     insecure,
     neverForm,

@@ -46,6 +46,13 @@ export interface NodeSettings
    */
   readonly secret?: string | Uint8Array | undefined;
   /**
+   * While the secret is being changed: the old secret. The node then works with nodes and clients that have either
+   * secret. Restart the nodes one by one with both secrets. When `scriptorium check` reports `droppable-secret`, restart
+   * them one by one without this option. Requires `secret`.
+   * @defaultValue none
+   */
+  readonly previousSecret?: string | Uint8Array | undefined;
+  /**
    * The directory with this node's certificates, in place of `secret`. `scriptorium certificate node NAME` makes it,
    * with an authority whose key need not be on any server. The servers take their ids from the certificates.
    * @defaultValue none

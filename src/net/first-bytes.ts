@@ -23,8 +23,11 @@ const PEEK_MILLIS = 5000;
 const MAX_PEEK_BYTES = 8192;
 const RECORD_HEADER_BYTES = 5;
 
-/** Whether the bytes begin a TLS handshake. No plain-text protocol that we serve begins with the byte 0x16. */
-export const isTls = (first: Buffer): boolean => first[0] === 0x16;
+/**
+ * Whether the bytes begin a TLS handshake (0x16), or the TLS alert (0x15) of a dialler that cannot begin a handshake.
+ * No plain-text protocol that we serve begins with these bytes.
+ */
+export const isTls = (first: Buffer): boolean => first[0] === 0x16 || first[0] === 0x15;
 
 /** Whether a TLS ClientHello offers `name` as its only ALPN protocol. Returns undefined if more bytes are needed. */
 function offers(first: Buffer, name: string): boolean | undefined {

@@ -19,6 +19,7 @@ export function endGently(socket: Duplex): void {
     if (dropped > MAX_BYTES) socket.destroy();
   });
   socket.end(() => {
+    if (socket.destroyed) return;
     const late = setTimeout(() => socket.destroy(), MAX_MILLIS);
     socket.on('close', () => clearTimeout(late));
   });

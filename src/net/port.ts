@@ -23,7 +23,7 @@ import type { Security } from './security.ts';
 import type { PortShare } from './shared-port.ts';
 import type { CertifiedName } from './tls/certified-name.ts';
 import type { Credentials } from './tls/credentials.ts';
-import { explainTls } from './tls/explain.ts';
+import { explainTls, isFailedHandshake } from './tls/explain.ts';
 import { NativeTlsSocket, type SecureSocket } from './tls/native-socket.ts';
 
 /** The options of `openPort`. */
@@ -116,7 +116,9 @@ const HANDSHAKE_MILLIS = 5000;
 const MAX_HANDSHAKES = 128;
 const HANDSHAKE_TIMEOUT = 'ERR_TLS_HANDSHAKE_TIMEOUT';
 /** Error codes of a handshake that the caller abandoned, as a port scanner does. No certificate is at fault. */
-const LEFT: readonly (string | undefined)[] = ['ECONNRESET', HANDSHAKE_TIMEOUT];
+const LEFT: readonly (string | undefined)[] = ['ECONNRESET', 'EPIPE', HANDSHAKE_TIMEOUT];
+/** Error codes for a caller that has sent something other than a TLS handshake, as a health check over HTTP does. */
+const NOT_TLS: readonly (string | undefined)[] = ['ERR_SSL_HTTP_REQUEST', 'ERR_SSL_WRONG_VERSION_NUMBER'];
 
 /**
  * Listens for a limited number of TCP connections, with mutual TLS if `security` has credentials.
@@ -235,8 +237,7 @@ class SecurePort {
 
   #shakeHandsNatively(below: Socket): void {
     const socket = new NativeTlsSocket(below, this.#credentials.settings, null);
-    const remote = remoteOf(below);
-    const failed = (error: Error): void => this.#handshakeFailed(remote, error);
+    const failed = (error: Error): void => this.#handshakeFailed(below, error);
     const timeout = Object.assign(new Error('TLS handshake timeout'), { code: HANDSHAKE_TIMEOUT });
     const late = setTimeout(() => socket.destroy(timeout), HANDSHAKE_MILLIS);
     socket.on('error', failed).once('close', () => clearTimeout(late));
@@ -271,7 +272,8 @@ class SecurePort {
       handshakeTimeout: HANDSHAKE_MILLIS,
     });
     server.on('tlsClientError', (error, socket) => {
-      this.#handshakeFailed(remoteOf(socket), error);
+      // If Node.js itself has refused the caller's certificate, `error` says only that the connection was closed.
+      this.#handshakeFailed(socket, socket.authorizationError ? invalidCertificate(socket) : error);
       socket.destroy(); // Node.js leaves the socket open after a handshake timeout.
     });
     server.on('secureConnection', (socket) => {
@@ -281,9 +283,12 @@ class SecurePort {
     return server;
   }
 
-  #handshakeFailed(remote: string, error: NodeJS.ErrnoException): void {
-    const code = LEFT.includes(error.code) ? 'HANDSHAKE_FAILED' : 'BAD_CERTIFICATE';
-    this.#refused(remote, new ScriptoriumError(code, explainTls(error), { cause: error }));
+  #handshakeFailed(socket: Remote, error: NodeJS.ErrnoException): void {
+    const why = explainTls(error, this.#credentials);
+    const hasLeft = LEFT.includes(error.code);
+    if (!hasLeft && !NOT_TLS.includes(error.code)) this.#credentials.reportRefused(hostOf(socket), why);
+    const code = hasLeft || isFailedHandshake(why) ? 'HANDSHAKE_FAILED' : 'BAD_CERTIFICATE';
+    this.#refused(remoteOf(socket), new ScriptoriumError(code, why, { cause: error }));
   }
 
   /**
@@ -305,8 +310,9 @@ class SecurePort {
     let name: CertifiedName | null = null;
     try {
       if (!isOpen && !socket.authorized && certificate !== undefined) {
-        const code = String(socket.authorizationError);
-        throw badCertificate(explainTls({ code, message: `its certificate is invalid: ${code}` }));
+        const why = explainTls(invalidCertificate(socket), this.#credentials);
+        this.#credentials.reportRefused(hostOf(socket), why);
+        throw badCertificate(why);
       }
       if (!isUnauthenticated) name = this.#credentials.identify(socket, 'accepted', certificate);
       if (name?.role === 'scribe' && !admitsScribes) {
@@ -347,9 +353,16 @@ class SecurePort {
 
 const badCertificate = (why: string): ScriptoriumError => new ScriptoriumError('BAD_CERTIFICATE', why);
 
+function invalidCertificate({ authorizationError }: Pick<SecureSocket, 'authorizationError'>): NodeJS.ErrnoException {
+  const code = String(authorizationError);
+  return Object.assign(new Error(`its certificate is invalid: ${code}`), { code });
+}
+
 type Remote = Pick<Socket, 'remoteAddress' | 'remotePort'>;
 
 const remoteOf = ({ remoteAddress = '', remotePort = 0 }: Remote): string => addressOf(remoteAddress, remotePort);
+
+const hostOf = ({ remoteAddress = 'an unknown address' }: Remote): string => remoteAddress;
 
 /** Socket errors need no handling, because a `close` event follows each of them. */
 function ignore(): void {}

@@ -56,6 +56,7 @@ test('log trim refuses an unknown log, an index beyond the end, and unread recor
     tls: undefined,
     peers: [],
     secretFile: undefined,
+    previousSecretFile: undefined,
   };
   await withLogs(settings, async (logs) => {
     await logs.log('copy').setCursor('mailer', 5);
@@ -83,7 +84,15 @@ test('status shows the lag of a group', async () => {
 
 test('log retry sends a listed dead letter back to its group', async () => {
   await withLogs(
-    { cluster: cluster.clusterFile, scribes: [], workers: [], tls: undefined, peers: [], secretFile: undefined },
+    {
+      cluster: cluster.clusterFile,
+      scribes: [],
+      workers: [],
+      tls: undefined,
+      peers: [],
+      secretFile: undefined,
+      previousSecretFile: undefined,
+    },
     async (logs) => {
       const group = logs.log('numbers').group('last', { from: 100_000, maxDeliveries: 1, deadLetter: 'failed' });
       await (await group.receive())[0]?.release();

@@ -39,6 +39,14 @@ export const FULL_PORT: AlarmKind = {
   remedy: 'look for clients that leave connections open, raise `ulimit -n`, or start more workers',
 };
 
+/** The TLS handshake of a caller has failed. `openPort` raises this alarm automatically. */
+export const REFUSED_CALLER: AlarmKind = {
+  code: 'refused-caller',
+  severity: 'warning',
+  costs: 'that caller cannot use this server',
+  remedy: 'fix what the alarm names, or keep the caller away if it is a stranger',
+};
+
 export const FAILED_SERVICE: AlarmKind = {
   code: 'failed-service',
   severity: 'warning',
@@ -179,6 +187,7 @@ export const SERVER_ALARMS: readonly AlarmKind[] = [
   FAILING_JOB,
   UNUSABLE_FILE,
   FULL_PORT,
+  REFUSED_CALLER,
   FAILED_SERVICE,
   FAILED_READ,
   HELD_WRITES,

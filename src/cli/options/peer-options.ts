@@ -15,6 +15,9 @@ export const peerOptions = {
     description:
       'File with the secret from which all certificates are derived; the secret grants full access. Needs --peers.',
   }),
+  previousSecretFile: filePath({
+    description: 'File with the old secret, which is accepted too while the secret is being changed.',
+  }),
 };
 
 interface ByPeers {
@@ -33,6 +36,8 @@ export function peersIn<Given extends Settings<typeof peerOptions>>(
   const { peers, secretFile } = settings;
   if ((peers.length === 0) !== (secretFile === undefined))
     throw badOption('--peers and --secret-file must be given together');
+  if (secretFile === undefined && settings.previousSecretFile !== undefined)
+    throw badOption('--previous-secret-file needs --secret-file');
   if (secretFile === undefined) return null;
   const other = excluded.find((name) => [settings[name]].flat().some(Boolean));
   if (other !== undefined) throw badOption(`--${dashed(other)} cannot be combined with --peers`);

@@ -63,6 +63,7 @@ export const accessOptions = {
     description: 'Addresses of any nodes or scribes, in place of a cluster file; requires --secret-file.',
   }),
   secretFile: peerOptions.secretFile,
+  previousSecretFile: peerOptions.previousSecretFile,
 };
 
 /**
@@ -81,6 +82,7 @@ export interface ClusterAccess {
   readonly tls: string | undefined;
   readonly peers?: readonly string[];
   readonly secretFile?: string | undefined;
+  readonly previousSecretFile?: string | undefined;
 }
 
 export const isClusterGiven = ({ cluster: file, peers = [], secretFile }: ClusterAccess): boolean =>
@@ -91,10 +93,17 @@ export const isClusterGiven = ({ cluster: file, peers = [], secretFile }: Cluste
  * so the same information is fetched from the peers. The credentials stay open until the process exits.
  */
 export async function readCluster(settings: ClusterAccess): Promise<{ file: ClusterFile; access: Access }> {
-  const { cluster: path = DEFAULT_CLUSTER_FILE, tls, peers = [], secretFile } = settings;
-  const given = peersIn({ peers, secretFile, tls, cluster: path !== DEFAULT_CLUSTER_FILE }, ['cluster', 'tls']);
+  const { cluster: path = DEFAULT_CLUSTER_FILE, tls, peers = [], secretFile, previousSecretFile } = settings;
+  const given = peersIn({ peers, secretFile, previousSecretFile, tls, cluster: path !== DEFAULT_CLUSTER_FILE }, [
+    'cluster',
+    'tls',
+  ]);
   if (given !== null)
-    return (await import('../../ops/bootstrap/reach-cluster.ts')).askForCluster(peers, given.secretFile);
+    return (await import('../../ops/bootstrap/reach-cluster.ts')).askForCluster(
+      peers,
+      given.secretFile,
+      previousSecretFile,
+    );
   const file = await readClusterFile(path);
   // A cluster that `fleet up` has installed may be reachable only through ssh tunnels.
   if (existsSync(join(dirname(path), 'fleet.json')))

@@ -37,7 +37,7 @@ import { ConnectionLimiter } from '../connection-limiter.ts';
 import { descriptorBudget, MIN_CONNECTIONS } from '../descriptor-budget.ts';
 import { checkHost } from '../listen.ts';
 import { LOOPBACK_ONLY, type Security } from '../security.ts';
-import { foreignClusterIn } from '../tls/explain.ts';
+import { foreignClusterIn, isFailedHandshake, isOtherSecret } from '../tls/explain.ts';
 import { ClientLimits } from './client-limits.ts';
 import { Dialer, type WantedState } from './dialer.ts';
 import { type Admission, acceptHandshake, dialHandshake, type HandshakeSide } from './handshaking.ts';
@@ -359,16 +359,20 @@ export class Links {
   }
 
   /**
-   * Looks at the dialled addresses that this server cannot reach. Returns a BAD_CERTIFICATE error if more than half of
-   * them failed because a certificate was rejected. Otherwise returns null.
+   * Looks at the dialled addresses that this server cannot reach. If more than half of them have failed in TLS,
+   * returns the reason, as BAD_CERTIFICATE or HANDSHAKE_FAILED. Otherwise returns null.
    */
   get refusal(): ScriptoriumError | null {
     const failing = [...this.#wanted.values()].filter(({ state }) => state !== 'up' && state !== 'covered');
-    const refused = failing.filter(({ lastFailure }) => isRefusedCertificate(lastFailure));
+    const refused = failing.filter(
+      ({ lastFailure }) => isRefusedCertificate(lastFailure) || isFailedHandshake(lastFailure),
+    );
     if (2 * refused.length <= failing.length) return null;
     const { address, lastFailure } = refused[0]!;
-    const why = lastFailure?.replace('BAD_CERTIFICATE', address);
-    return new ScriptoriumError('BAD_CERTIFICATE', `${why}; create a new certificate with \`scriptorium certificate\``);
+    const why = `${lastFailure}`.replace(/^[A-Z_]+/, address);
+    if (isFailedHandshake(why)) return new ScriptoriumError('HANDSHAKE_FAILED', why);
+    const remedy = isOtherSecret(why) ? '' : '; create a new certificate with `scriptorium certificate`';
+    return new ScriptoriumError('BAD_CERTIFICATE', why + remedy);
   }
 
   /**
@@ -480,10 +484,11 @@ export class Links {
       address: wanted.address,
       maxFrameBytes: MAX_FRAME_BYTES,
       maxOutboxBytes: MAX_OUTBOX_BYTES,
-      failed: (reason, isRefused) =>
-        isRefused === true
-          ? this.#refused(wanted.address, new ScriptoriumError('BAD_CERTIFICATE', reason), wanted)
-          : wanted.ended(reason),
+      failed: (reason, isRefused) => {
+        const code = isRefused === true ? 'BAD_CERTIFICATE' : isFailedHandshake(reason) ? 'HANDSHAKE_FAILED' : null;
+        if (code === null) wanted.ended(reason);
+        else this.#refused(wanted.address, new ScriptoriumError(code, reason), wanted);
+      },
       opened: (link) =>
         dialHandshake(
           link,
@@ -518,11 +523,12 @@ export class Links {
     if (wanted === undefined && error.code === 'OVERLOADED') this.#reportFull(error);
     if (wanted === undefined) this.#reportIfMissed(foreignClusterIn(error));
     const why = `${error.code}: ${error.message}`;
-    const shouldReport =
-      wanted === undefined ? this.#rateLimitedLog.shouldReport(`${hostOf(remote)} ${why}`) : wanted.ended(why);
+    const isNew = wanted?.ended(why) ?? true;
+    const shouldReport = isNew && this.#rateLimitedLog.shouldReport(`${wanted?.address ?? hostOf(remote)} ${why}`);
     const fields = { remote, code: error.code, reason: error.message };
     // Do not warn if an incoming connection closes before the handshake. Cancelled clients and port checks do that too.
-    if (wanted === undefined && error.code === 'HANDSHAKE_FAILED') this.#options.log.debug(fields, 'handshake failed');
+    const hasLeft = wanted === undefined && error.code === 'HANDSHAKE_FAILED' && !isFailedHandshake(why);
+    if (hasLeft) this.#options.log.debug(fields, 'handshake failed');
     else if (shouldReport) this.#options.log.warn(fields, 'handshake failed');
   }
 

@@ -29,8 +29,17 @@ export interface HostStatus {
   readonly wallMillis: number;
   /** How many file descriptors the process has open, and its limit (`ulimit -n`); null if the limit is unknown. */
   readonly descriptors: { readonly open: number; readonly limit: number } | null;
-  /** The validity period of the server's certificate, in milliseconds since 1970; null without TLS. */
-  readonly certificate: { readonly startsMillis: number; readonly endsMillis: number } | null;
+  /** The server's certificate; null without TLS. */
+  readonly certificate: {
+    /** The start of the validity period, in milliseconds since 1970. */
+    readonly startsMillis: number;
+    /** The end of the validity period, in milliseconds since 1970. */
+    readonly endsMillis: number;
+    /** Public fingerprints of the server's secret and of its previous secret, as far as it has them. */
+    readonly secretIds?: readonly string[];
+    /** Up to eight connected clients that have only the previous secret, or a certificate from that secret. */
+    readonly previousSecretCallers?: readonly string[];
+  } | null;
 }
 
 function descriptors(): HostStatus['descriptors'] {
@@ -63,7 +72,11 @@ export function hostStatus(security: Security | undefined): HostStatus {
     node: process.versions.node,
     wallMillis: systemClock.wallMillis(),
     descriptors: descriptors(),
-    certificate:
-      credentials === null ? null : { startsMillis: credentials.startsMillis, endsMillis: credentials.endsMillis },
+    certificate: credentials && {
+      startsMillis: credentials.startsMillis,
+      endsMillis: credentials.endsMillis,
+      secretIds: credentials.secretIds,
+      previousSecretCallers: credentials.previousSecretCallers(),
+    },
   };
 }

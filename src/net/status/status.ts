@@ -253,6 +253,11 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
    * worker leads and its attempt to deploy has failed, `refusal` gives the reason and the remedy.
    */
   readonly deploy: { readonly wanted: string; readonly refusal: string | null } | null;
+  /**
+   * True if this worker leads, and all code on the scribes that it trusts is signed under its own secret or authority.
+   * The stored code then does not need the previous secret.
+   */
+  readonly isCodeSigned?: boolean;
   /** The result of `Engine.status`. Absent if the worker runs a state machine and not an engine. */
   readonly engine?: object;
   /** How much memory the state needs, as last measured; null until the first garbage collection. */

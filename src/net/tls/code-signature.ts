@@ -46,7 +46,11 @@ export function whyNotSigned(credentials: Credentials, content: Uint8Array, sign
  */
 export function hasOwnIssuer({ settings }: Credentials, signature: string): boolean {
   const [own] = certificatesIn(String(settings.cert));
-  const [signer] = certificatesIn(signature);
   const issuers = certificatesIn([settings.cert, settings.ca].flat().join('\n'));
-  return issuers.some((issuer) => [own, signer].every((certificate) => certificate?.verify(issuer.publicKey) === true));
+  try {
+    const [signer] = certificatesIn(signature);
+    return issuers.some(({ publicKey }) => [own, signer].every((certificate) => certificate?.verify(publicKey)));
+  } catch {
+    return false; // The signature comes from a scribe, and may be malformed.
+  }
 }

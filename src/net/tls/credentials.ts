@@ -19,14 +19,14 @@ import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { createSecureContext, type SecureContext, type SecureContextOptions, type TLSSocket } from 'node:tls';
 import { type Alarm, Alarms } from '../../base/alarms/alarms.ts';
-import { UNUSABLE_FILE } from '../../base/alarms/kinds.ts';
+import { RECURRING_MILLIS, REFUSED_CALLER, UNUSABLE_FILE } from '../../base/alarms/kinds.ts';
 import { idleClock, pause, systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { followFiles, timesOf } from '../../base/follow-files.ts';
 import type { Logger } from '../../base/log.ts';
 import { random } from '../../base/random.ts';
 import { type CertifiedName, isRealm, nameIn, uriOf } from './certified-name.ts';
-import { certificatesIn, isSignedBy, serialOf, serialsIn } from './signatures.ts';
+import { certificatesIn, isSignedBy, secretIdOf, serialOf, serialsIn } from './signatures.ts';
 
 /** The pause before a second attempt to load the files at startup. The first may fail while they are being replaced. */
 const REPLACED_MILLIS = 200;
@@ -49,6 +49,8 @@ const GRACE_MILLIS = 1000;
 const LAST_SPAN_MILLIS = 60_000;
 /** The longest time between checks for expiry. One long timer would miss an expiry if the wall clock jumps. */
 const LONGEST_WAIT_MILLIS = 10_000;
+/** The most names that `previousSecretCallers` returns. This keeps a status small. */
+const MAX_NAMED_CALLERS = 8;
 const REQUIRED = ['tls.key', 'tls.crt', 'ca.crt'] as const;
 const REVOKED = 'revoked';
 const OPTIONAL = 'optional';
@@ -161,6 +163,7 @@ interface Material {
   readonly name: CertifiedName;
   readonly chain: Chain;
   readonly authorities: readonly X509Certificate[];
+  readonly secretIds: readonly string[];
   /** The serial numbers of withdrawn certificates, in lower-case hex, without colons or leading zeros. */
   readonly revoked: ReadonlySet<string>;
   readonly isOptional: boolean;
@@ -229,7 +232,7 @@ export class Credentials {
     this.#changed();
   }
 
-  /** The current alarms about the files. A server includes them in its status. */
+  /** The current alarms about the files and about refused callers. A server includes them in its status. */
   get alarms(): readonly Alarm[] {
     return this.#alarms.list();
   }
@@ -237,6 +240,36 @@ export class Credentials {
   /** The identity in our own certificate. */
   get name(): CertifiedName {
     return this.#material.name;
+  }
+
+  /** The trusted authorities. There are several while an authority or a secret is being replaced. */
+  get authorities(): readonly X509Certificate[] {
+    return this.#material.authorities;
+  }
+
+  /** The names (see `secretIdOf`) of the trusted secrets, the new secret first. Empty if there is no secret. */
+  get secretIds(): readonly string[] {
+    return this.#material.secretIds;
+  }
+
+  /** Returns some of the connected clients and admins whose certificate comes from the previous secret. */
+  previousSecretCallers(): readonly string[] {
+    const { authorities, secretIds } = this.#material;
+    if (secretIds.length < 2) return [];
+    const callers = new Set<string>();
+    for (const { shown } of this.#guarded.values()) {
+      // The handshake has verified the signature, so it is enough to compare the issuer's key id.
+      const name = shown[0]!.checkIssued(authorities[0]!) ? null : nameIn(shown[0]!);
+      if (name?.role === 'client' || name?.role === 'admin') callers.add(`${name.role} ${name.id}`);
+      if (callers.size === MAX_NAMED_CALLERS) break;
+    }
+    return [...callers];
+  }
+
+  /** Raises an alarm because the TLS handshake of a caller at `host` has failed. It is logged once, not every time. */
+  reportRefused(host: string, why: string): void {
+    const message = `a caller at ${host} could not connect: ${why}`;
+    this.#alarms.raise(REFUSED_CALLER, message, { key: host, forMillis: RECURRING_MILLIS });
   }
 
   /** When the first-expiring certificate of our chain became valid, in milliseconds since 1970. */
@@ -379,9 +412,10 @@ export class Credentials {
     const { clusterId, role, id } = name;
     if (clusterId !== this.name.clusterId) return `the certificate of ${role} ${id} is for the cluster ${clusterId}`;
     if (revoked.has(serialOf(certificate))) return `the certificate of ${role} ${id} was withdrawn`;
-    if (!isTrusted(chain, authorities))
-      return `the authority that signed the certificate of ${role} ${id} is not in ca.crt`;
-    return null;
+    if (isTrusted(chain, authorities)) return null;
+    return this.secretIds.length > 0
+      ? `the certificate of ${role} ${id} comes from another secret, which must be given as the previous secret`
+      : `the authority that signed the certificate of ${role} ${id} is not in ca.crt`;
   }
 
   async #readAgain(): Promise<void> {
@@ -488,6 +522,7 @@ function materialOf(directory: string, { key, certificates, bundle }: Certificat
       chain: chainOf(chain, authorities, systemClock.wallMillis()),
       isOptional: false,
       authorities,
+      secretIds: authorities.flatMap((authority) => secretIdOf(authority) ?? []),
       revoked: new Set(),
       settings,
       context: createSecureContext(settings),

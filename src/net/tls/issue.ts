@@ -26,6 +26,7 @@ import {
 import { systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { type CertifiedName, uriOf } from './certified-name.ts';
+import { SECRET_AUTHORITY } from './signatures.ts';
 
 const KEY = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' } as const;
 const DAY_MILLIS = 24 * 3600 * 1000;
@@ -79,7 +80,29 @@ export async function deriveAuthority(secret: Uint8Array): Promise<CertificateWi
       'sign',
     ]),
   };
-  return await selfSigned('CN=Scriptorium shared secret', keys, ALWAYS);
+  return await selfSigned(SECRET_AUTHORITY, keys, ALWAYS);
+}
+
+/**
+ * Returns a certificate, as PEM, in which the authority `previous` vouches for the authority `next`. Whoever trusts only
+ * `previous` then accepts a certificate from `next` that is shown together with this cross-certificate.
+ *
+ * Both authorities must have the same name. Our authorities allow no intermediate authority below them, but a
+ * certificate whose subject and issuer have the same name does not count as one (RFC 5280, section 4.2.1.9).
+ */
+export async function crossCertify(previous: CertificateWithKey, next: CertificateWithKey): Promise<string> {
+  const issuer = new X509Certificate(previous.certificate);
+  const { subjectName, publicKey, extensions } = new X509Certificate(next.certificate);
+  const certificate = await X509CertificateGenerator.create({
+    subject: subjectName,
+    issuer: issuer.subjectName,
+    publicKey,
+    signingKey: await signingKeyOf(previous),
+    signingAlgorithm: KEY,
+    ...ALWAYS,
+    extensions: [...extensions, await AuthorityKeyIdentifierExtension.create(issuer.publicKey)],
+  });
+  return `${certificate.toString('pem')}\n`;
 }
 
 async function selfSigned(

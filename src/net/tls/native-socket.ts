@@ -12,6 +12,7 @@ import { Duplex } from 'node:stream';
 import type { SecureContextOptions, TLSSocket } from 'node:tls';
 import { addon, type NativeTlsSession } from '../../base/addon/addon.ts';
 import { NATIVE_PROTOCOL } from '../first-bytes.ts';
+import { codeOfReason } from './explain.ts';
 
 /** The part of `TLSSocket` that is needed to check a peer. `NativeTlsSocket` implements it too. */
 export type SecureSocket = Duplex &
@@ -89,7 +90,9 @@ export class NativeTlsSocket extends Duplex implements SecureSocket {
     } catch (error) {
       this.destroy(error as Error);
     }
-    if (this.#isDialled) this.#received(NOTHING);
+    // Begin only once connected. If the handshake fails at its first step, the peer then gets the alert that says why.
+    if (this.#isDialled && below.connecting) below.once('connect', () => this.#received(NOTHING));
+    else if (this.#isDialled) this.#received(NOTHING);
     below.resume();
   }
 
@@ -143,7 +146,7 @@ export class NativeTlsSocket extends Duplex implements SecureSocket {
     if (encrypted !== null && this.below.writableNeedDrain)
       this.destroy(failure('ECONNRESET', 'the peer does not read what is sent to it'));
     else if (encrypted !== null && this.below.writable) this.below.write(encrypted);
-    if (reason !== null) this.destroy(failure(`ERR_SSL_${reason.toUpperCase().replace(/\W/g, '_')}`, reason));
+    if (reason !== null) this.destroy(failure(codeOfReason(reason), reason));
     if (isEstablished && !this.#isEstablished && !this.destroyed) this.#established(this.#session);
     if (plain !== null && !this.destroyed) this.push(plain);
     if (isEnded) this.#ended();

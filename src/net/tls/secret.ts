@@ -1,6 +1,11 @@
 /**
  * Mutual TLS from one shared secret, without certificate files. The cluster's certificate authority is derived from the
  * secret (`deriveAuthority` in issue.ts), so each process that has the secret issues its own certificate in memory.
+ *
+ * While the secret is being changed, a process has a new and a previous secret, and trusts both authorities. It shows a
+ * certificate from the new authority, together with a cross-certificate in which the previous authority vouches for the
+ * new authority. So peers with either secret accept the process, and a change needs only two rounds of restarts: one
+ * that adds the new secret, and one that drops the previous secret (decision 0137).
  */
 import { readFile } from 'node:fs/promises';
 import { isUint8Array } from 'node:util/types';
@@ -30,37 +35,69 @@ interface OwnSecurity extends Security {
   readonly credentials: Credentials;
 }
 
+/** The secret from before a change: its authority's certificate, and its cross-certificate for the new authority. */
+interface Previous {
+  readonly authority: string;
+  readonly crossCertificate: string;
+}
+
+/** Derives the authority of a secret. Rejects with BAD_OPTION, in a message that begins with `subject`. */
+async function authorityOf(given: string | Uint8Array, subject: string): Promise<CertificateWithKey> {
+  const bad = (why: string) =>
+    new ScriptoriumError('BAD_OPTION', `${subject} ${why}; run \`openssl rand -hex 32\` to make a secret`);
+  if (typeof given !== 'string' && !isUint8Array(given)) throw bad('is neither a string nor bytes');
+  const text = Buffer.from(given).toString('latin1');
+  // The length check trims only printable secrets. 32 random bytes may happen to begin or end with white space, and
+  // must not be refused as too short.
+  const { length } = /^[\s -~]*$/.test(text) ? text.trim() : text;
+  if (length < MIN_BYTES) throw bad(`has ${length} bytes, but must have at least ${MIN_BYTES}`);
+  const { deriveAuthority } = await import('./issue.ts');
+  return await deriveAuthority(Buffer.from(text.trim(), 'latin1'));
+}
+
+async function authorityIn(path: string, flag: string): Promise<CertificateWithKey> {
+  const bytes = await readFile(path).catch((cause: Error) => {
+    throw new ScriptoriumError('BAD_OPTION', `${flag}: cannot read ${path}: ${cause.message}`, { cause });
+  });
+  return await authorityOf(bytes, `${flag}: ${path}`);
+}
+
 export class Secret {
   readonly #authority: CertificateWithKey;
+  readonly #previous: Previous | null;
   /** For each certificate that is renewed daily, the function that cancels its timer. Null after `close`. */
   #renewals: Map<Credentials, () => void> | null = new Map();
 
-  private constructor(authority: CertificateWithKey) {
+  private constructor(authority: CertificateWithKey, previous: Previous | null) {
     this.#authority = authority;
+    this.#previous = previous;
   }
 
   /**
    * Creates a secret from text or bytes. Surrounding white space is ignored, so a file's final newline does not matter.
-   * Rejects with BAD_OPTION, in a message that begins with `subject`, if the secret is too short.
+   * Rejects with BAD_OPTION if a secret is too short.
+   * @param previous The secret that is being replaced, if any. It is ignored if it equals `given`.
    */
-  static async from(given: string | Uint8Array, subject = 'secret: it'): Promise<Secret> {
-    const bad = (why: string) =>
-      new ScriptoriumError('BAD_OPTION', `${subject} ${why}; run \`openssl rand -hex 32\` to make a secret`);
-    if (typeof given !== 'string' && !isUint8Array(given)) throw bad('is neither a string nor bytes');
-    const text = Buffer.from(given).toString('latin1');
-    // The length check trims only printable secrets. 32 random bytes may happen to begin or end with white space, and
-    // must not be refused as too short.
-    const { length } = /^[\s -~]*$/.test(text) ? text.trim() : text;
-    if (length < MIN_BYTES) throw bad(`has ${length} bytes, but must have at least ${MIN_BYTES}`);
-    const { deriveAuthority } = await import('./issue.ts');
-    return new Secret(await deriveAuthority(Buffer.from(text.trim(), 'latin1')));
+  static async from(given: string | Uint8Array, previous?: string | Uint8Array): Promise<Secret> {
+    return await Secret.#of(
+      await authorityOf(given, 'secret: it'),
+      previous === undefined ? null : await authorityOf(previous, 'previousSecret: it'),
+    );
   }
 
-  static async read(path: string): Promise<Secret> {
-    const bytes = await readFile(path).catch((cause: Error) => {
-      throw new ScriptoriumError('BAD_OPTION', `--secret-file: cannot read ${path}: ${cause.message}`, { cause });
-    });
-    return await Secret.from(bytes, `--secret-file: ${path}`);
+  /** Like `from`, with the secrets in files. */
+  static async read(path: string, previousPath?: string): Promise<Secret> {
+    return await Secret.#of(
+      await authorityIn(path, '--secret-file'),
+      previousPath === undefined ? null : await authorityIn(previousPath, '--previous-secret-file'),
+    );
+  }
+
+  static async #of(authority: CertificateWithKey, previous: CertificateWithKey | null): Promise<Secret> {
+    if (previous === null || previous.key === authority.key) return new Secret(authority, null);
+    const { crossCertify } = await import('./issue.ts');
+    const crossCertificate = await crossCertify(previous, authority);
+    return new Secret(authority, { authority: previous.certificate, crossCertificate });
   }
 
   /** Stops renewing all certificates. */
@@ -72,7 +109,8 @@ export class Secret {
   async issue(request: CertificateRequest): Promise<CertificateFiles> {
     const { issueCertificate } = await import('./issue.ts');
     const { certificate, key } = await issueCertificate(this.#authority, request);
-    return { key, certificates: certificate, bundle: this.#authority.certificate };
+    const { authority = '', crossCertificate = '' } = this.#previous ?? {};
+    return { key, certificates: certificate + crossCertificate, bundle: this.#authority.certificate + authority };
   }
 
   async renew(credentials: Credentials, name: CertifiedName, hosts: readonly string[]): Promise<void> {

@@ -24,8 +24,12 @@ export type ClientSecurity = OpenedSecurity & Pick<LeaderFinderOptions, 'beforeD
  * Derives the client's credentials from the secret `given`. `wanted` is the expected cluster id. If it is omitted, the
  * client accepts the first cluster that answers, and from then on only that cluster. Rejects with BAD_OPTION.
  */
-export async function openSecret(given: string | Uint8Array, wanted = ANY_CLUSTER): Promise<ClientSecurity> {
-  const secret = await Secret.from(given);
+export async function openSecret(
+  given: string | Uint8Array,
+  wanted = ANY_CLUSTER,
+  previous?: string | Uint8Array,
+): Promise<ClientSecurity> {
+  const secret = await Secret.from(given, previous);
   const name = { clusterId: wanted, role: 'client', id: `client-${randomHex(4)}` } as const;
   const security = await secret.securityOf(name, [], silentLogger);
   const { credentials } = security;
@@ -57,7 +61,7 @@ async function clusterAt(address: string, credentials: Credentials, signal: Abor
     return name.clusterId;
   } catch (cause) {
     const code = isAboutCertificates(cause as Error) ? 'BAD_CERTIFICATE' : 'UNREACHABLE';
-    const why = explainTls(cause as Error).replace('of an unknown authority', 'not of this secret');
+    const why = explainTls(cause as Error, credentials);
     throw new ScriptoriumError(code, `${address}: ${signal.aborted ? 'no answer in time' : why}`, { cause });
   } finally {
     socket.destroy();

@@ -93,6 +93,12 @@ export interface ClientOptions {
    */
   readonly secret?: string | Uint8Array | undefined;
   /**
+   * While the cluster's secret is being changed: the old secret. The client then reaches servers that have either
+   * secret. Requires `secret`.
+   * @defaultValue none
+   */
+  readonly previousSecret?: string | Uint8Array | undefined;
+  /**
    * Zone of this client. Once the client has found a ready worker in this zone, it uses that worker for reads, for
    * following named logs and for watched queries. These reads are still linearizable.
    * @defaultValue none: any worker serves them
@@ -126,6 +132,7 @@ const checkOptions = optionsCheck<ClientOptions>({
   clusterId: CLUSTER_ID,
   tls: TLS,
   secret: ANYTHING, // `Secret.from` validates it, because an error from a rule here would print the secret
+  previousSecret: ANYTHING,
   zone: ZONE,
 });
 
@@ -189,13 +196,15 @@ export class Client implements LogService {
   static connect(options: SharingSecurity<ClientOptions>): Promise<Client>;
   static async connect(options: SharingSecurity<ClientOptions>): Promise<Client> {
     checkOptions(options);
-    const { clusterId, secret, tls } = options;
+    const { clusterId, secret, previousSecret, tls } = options;
+    if (secret === undefined && previousSecret !== undefined)
+      throw new ScriptoriumError('BAD_OPTION', 'previousSecret: it requires secret');
     if (secret !== undefined && tls !== undefined)
       throw new ScriptoriumError('BAD_OPTION', 'secret: give either secret or tls, not both');
     const opened =
       secret === undefined
         ? await openSecurity(tls)
-        : await (await import('./by-secret.ts')).openSecret(secret, clusterId);
+        : await (await import('./by-secret.ts')).openSecret(secret, clusterId, previousSecret);
     const security = { isApplication: true, ...opened.security };
     try {
       if (clusterId !== undefined && clusterId !== ANY_CLUSTER) security.credentials?.checkCluster(clusterId);

@@ -4,8 +4,8 @@
  * the state machine is stored unsigned. With a secret, workers run only signed code. So the first start with a secret
  * must sign the stored code.
  *
- * Two empty marker files in the scribe's directory record the history: `no-secret` says that the stored code may still
- * need signing, and `has-secret` says that the node has been started with a secret.
+ * Two marker files in the scribe's directory record the history: `no-secret` says that the stored code may still need
+ * signing, and `has-secret` says that the node has been started with a secret. changed-secret.ts fills `has-secret`.
  */
 import { existsSync } from 'node:fs';
 import { rmdir } from 'node:fs/promises';
@@ -22,14 +22,14 @@ import type { Peering } from './peering.ts';
 import type { Formatted, LocalVolume, Volume } from './volume.ts';
 
 const markIn = (directory: string): string => join(directory, 'no-secret');
-const secretMarkIn = (directory: string): string => join(directory, 'has-secret');
+export const secretMarkIn = (directory: string): string => join(directory, 'has-secret');
 const clusterFileIn = (directory: string): string => join(directory, 'cluster.json');
 
 /**
  * Rethrows every error but NO_SPACE. A scribe must be able to start on a full disk, because only a running scribe can
  * free space by dropping old log entries.
  */
-function unlessFull(error: unknown): void {
+export function unlessFull(error: unknown): void {
   if (!isScriptoriumError(error) || error.code !== 'NO_SPACE') throw error;
 }
 

@@ -3,12 +3,13 @@
  * cluster id.
  *
  * A query is a connection, and the answer depends on the peer:
- * - A blank scribe sends its state as one line of JSON.
+ * - A blank scribe sends its state, or its reason for refusing the caller's certificate, as one line of JSON.
  * - A formatted scribe with a secret presents a certificate that names its cluster. That is the whole answer.
  * - Any other formatted scribe is asked for its status, over a second connection.
  */
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
+import { shown } from '../../base/alarms/alarms.ts';
 import { setStallAwareTimeout, systemClock } from '../../base/clock.ts';
 import { openStream } from '../../net/links/transport/open-stream.ts';
 import { openPort, type Port, type PortOptions } from '../../net/port.ts';
@@ -47,6 +48,7 @@ export const answerPeers = (
     admitsScribes: true,
     capacity: MAX_CONNECTIONS,
     hasLoginTimeout: true,
+    refusal: (refusal) => `${JSON.stringify({ schema: SCHEMA, refusal })}\n`,
     connected: (socket) => void socket.resume().end(`${encodeAnswer(answer())}\n`),
   });
 
@@ -110,9 +112,8 @@ function listenTo(peer: Peer, { credentials }: Security, signal?: AbortSignal): 
     };
     signal?.addEventListener('abort', giveUp);
     socket.on('error', (error) => {
-      const why = explainTls(error);
       // While a cluster changes over to certificates, a peer may still run without TLS.
-      silent(hasSecret ? why.replace('of an unknown authority', 'not of this secret') : why, credentials?.isOptional);
+      silent(explainTls(error, credentials), credentials?.isOptional);
     });
     socket.on('close', () => silent('it closed the connection', !hasSecret));
     socket.once('connect', () => {
@@ -143,7 +144,8 @@ const isHex = (value: unknown): value is string => typeof value === 'string' && 
 function parseAnswer(peer: Peer, text: string): Answer {
   const unreadable = { ...peer, kind: 'silent', why: 'this version cannot read its answer' } as const;
   try {
-    const { schema, kind, address, clusterId, storageUuid, sinceMillis, pledge, ban } = JSON.parse(text);
+    const { schema, kind, address, clusterId, storageUuid, sinceMillis, pledge, ban, refusal } = JSON.parse(text);
+    if (typeof refusal === 'string') return { ...unreadable, why: `it has refused this caller: ${shown(refusal)}` };
     if (schema === SCHEMA && kind === 'formatted' && isHex(clusterId)) return { ...peer, kind, clusterId };
     if (address !== peer.address) return { ...peer, kind: 'silent', why: `the scribe there calls itself ${address}` };
     const isTime = Number.isSafeInteger(sinceMillis) && sinceMillis >= 0;

@@ -16,8 +16,8 @@ import { peersAt } from './peers.ts';
  * connecting to the cluster as an admin. Rejects with UNREACHABLE if no peer answers as a member of a cluster, or if
  * the peers belong to different clusters.
  */
-export async function askForCluster(peers: readonly string[], secretFile: string) {
-  const secret = await Secret.read(secretFile);
+export async function askForCluster(peers: readonly string[], secretFile: string, previousSecretFile?: string) {
+  const secret = await Secret.read(secretFile, previousSecretFile);
   const securityIn = (clusterId: string) =>
     secret.securityOf({ clusterId, role: 'admin', id: 'operator' }, [], silentLogger);
   const asking = await securityIn(NO_CLUSTER);

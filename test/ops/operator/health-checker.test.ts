@@ -111,6 +111,18 @@ const silentB = (answersAt: string | null, ...brokenLinks: readonly BrokenLink[]
   ],
   brokenLinks: [refused(null, 'b:1'), ...brokenLinks],
 });
+const silentBecause = (why: string): Partial<ClusterStatus> => ({
+  scribes: [scribe('a'), { scribeId: 'b', address: 'b:1', state: 'unreachable', why, answersAt: null }, scribe('c')],
+  brokenLinks: [{ from: null, address: 'b:1', why }],
+});
+const withSecrets = (secretIds: readonly string[], previousSecretCallers: readonly string[] = []) =>
+  host({ certificate: { ...HOST.certificate!, secretIds, previousSecretCallers } });
+/** All servers have a new secret, and the worker `w2` has already dropped the old secret. */
+const CHANGED: Planted = {
+  scribes: ['a', 'b', 'c'].map((id) => scribe(id, withSecrets(['new', 'old']))),
+  w1: { ...withSecrets(['new', 'old']), isCodeSigned: true },
+  w2: withSecrets(['new']),
+};
 /** Assigns zones: one of `letters` to each scribe, and `first` and `second` to the two workers. */
 const zoned = (letters: string, first = 'x', second = 'y'): Planted => ({
   scribes: [...letters].map((zone, at) => scribe('abc'.charAt(at), { zone })),
@@ -516,6 +528,56 @@ const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = 
     'w2 → scribe b',
     /withdrawn/,
   ],
+  [
+    'a server with another secret',
+    { brokenLinks: [{ from: 'w2', address: 'b:1', why: 'BAD_CERTIFICATE: its certificate is not of this secret' }] },
+    'other-secret',
+    'w2 → scribe b',
+    /not of this secret/,
+  ],
+  [
+    'a scribe with which this command cannot finish a TLS handshake',
+    silentBecause('the TLS handshake failed: the other side does not allow TLS 1.3'),
+    'failed-handshake',
+    'scribe b',
+    /TLS 1\.3/,
+  ],
+  [
+    'a hung scribe to which the links are still open',
+    silentBecause('no answer within 2000 ms'),
+    'silent-server',
+    'scribe b',
+    /no answer within/,
+  ],
+  [
+    'a server that lacks the new secret',
+    { ...CHANGED, w2: withSecrets(['old']) },
+    'changing-secret',
+    'the cluster',
+    /^the new secret of scribe a is not the secret of worker w2$/,
+  ],
+  [
+    'a server that has the two secrets in the wrong order',
+    { ...CHANGED, w2: withSecrets(['old', 'new']) },
+    'changing-secret',
+    'the cluster',
+    /is not the secret of worker w2$/,
+  ],
+  [
+    'a client that uses the previous secret',
+    { ...CHANGED, w2: withSecrets(['new', 'old'], ['client app']) },
+    'changing-secret',
+    'the cluster',
+    /^the previous secret is used by client app$/,
+  ],
+  [
+    'code that is signed only under the previous secret',
+    { ...CHANGED, w1: withSecrets(['new', 'old']) },
+    'changing-secret',
+    'the cluster',
+    /^no leader has signed/,
+  ],
+  ['a previous secret that nothing needs', CHANGED, 'droppable-secret', 'the cluster', /accepted by scribe a, .* w1$/],
   ['missing data blobs', { b: dataBlobs({ missing: 2 }) }, 'missing-data-blob', 'scribe b', /is missing 2 data blobs/],
   ['two of three scribes in one zone', zoned('xxy'), 'zone-holds-entries', 'the cluster', /zone x \(a, b\)/],
   [
@@ -715,6 +777,11 @@ describe('the health checker', () => {
     const planted = new Set(FAULTS.map(([, , code]) => code));
     for (const problem of PROBLEMS.values()) for (const { code } of checkHealth(factsWith(problem))) planted.add(code);
     assert.deepEqual([...planted].toSorted(), Object.keys(ALL_ALARMS).toSorted());
+  });
+
+  test('does not call a previous secret droppable while a server is silent', () => {
+    const codes = checkHealth(factsWith({ ...CHANGED, unreachableWorkers: ['w3:1'] })).map(({ code }) => code);
+    assert.deepEqual(codes, ['silent-server', 'changing-secret']);
   });
 
   test("blames this machine's clock if all servers' clocks agree", () => {

@@ -53,6 +53,7 @@ export const DETAILS: Readonly<Record<string, string>> = {
   'TimerStats.failed': 'failed-timers',
   'TimerStats.lastFailure': 'failed-timers',
   'TimersStatus.firingError': 'failing-job',
+  'WorkerStatus.isCodeSigned': 'changing-secret',
 };
 
 /**

@@ -5,7 +5,8 @@
 {{- $peers = append $peers (printf "%s-scribe-%d.%s-scribe.%s.svc:7101" $.Release.Name . $.Release.Name $.Release.Namespace) -}}
 {{- end -}}
 {{- $zone := .Values.zones.label | ternary (list "--zone" "$(ZONE)") (list) -}}
-{{- concat (list "--peers" (join "," $peers) "--secret-file" "/run/secrets/scriptorium/token" "--admin" "0.0.0.0:7190") $zone | toJson -}}
+{{- $previous := .Values.hasPreviousToken | ternary (list "--previous-secret-file" "/run/secrets/scriptorium/previous-token") (list) -}}
+{{- concat (list "--peers" (join "," $peers) "--secret-file" "/run/secrets/scriptorium/token" "--admin" "0.0.0.0:7190") $zone $previous | toJson -}}
 {{- end -}}
 
 {{/* Takes a list of the release's name and the component. */}}

@@ -346,7 +346,7 @@ const fromSecret = (parent: string): Command =>
       const { name: id, role, days } = settings;
       const given = peersIn(settings, []);
       if (id === undefined || given === null) throw badOption('a name, --peers and --secret-file must be given');
-      const { secret, file: cluster } = await askForCluster(given.peers, given.secretFile);
+      const { secret, file: cluster } = await askForCluster(given.peers, given.secretFile, settings.previousSecretFile);
       const name = { clusterId: cluster.clusterId, role, id };
       const root = settings.outDir ?? id;
       const tls = join(root, 'tls');

@@ -5,6 +5,7 @@ import { startByPeers } from '../../by-peers.ts';
 import { defineCommand } from '../../command.ts';
 import { createLogger } from '../../logger.ts';
 import { address, addresses, badOption, directoryPath, filePath } from '../../options/options.ts';
+import { peerOptions } from '../../options/peer-options.ts';
 import { scribeRole, storageOptions } from './scribe.ts';
 import { runWorker, workerOptions } from './worker.ts';
 
@@ -32,6 +33,7 @@ export const node = defineCommand({
     secretFile: filePath({
       description: 'File with the secret from which all certificates are made. A single node on loopback needs none.',
     }),
+    previousSecretFile: peerOptions.previousSecretFile,
     ...storageOptions,
     ...workerOptions,
   },

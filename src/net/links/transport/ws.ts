@@ -86,7 +86,7 @@ export function dialWs(options: DialOptions, dialling: Dialling = {}): () => voi
     socket.destroy();
   };
   const late = setTimeout(() => fail('Opening handshake has timed out'), timeoutMillis);
-  socket.on('error', (error) => fail(explainTls(error), isAboutCertificates(error)));
+  socket.on('error', (error) => fail(explainTls(error, credentials), isAboutCertificates(error)));
   socket.once('close', () => {
     clearTimeout(late);
     if (link === undefined) options.failed(failure?.reason ?? 'socket hang up', failure?.isRefused);

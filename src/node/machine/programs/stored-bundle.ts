@@ -27,7 +27,11 @@ export const withSignature = ({ meta, bytes }: StoredBundle, signature: string):
   bytes,
 });
 
-export const signatureOf = ({ meta }: StoredBundle): string => Buffer.from(meta.subarray(HASH_BYTES)).toString();
+/** Returns the hash that a stored bundle claims to have. Only `decodeBundle` checks that claim. */
+export const hashOf = ({ meta }: StoredBundle): string => Buffer.from(meta.subarray(0, HASH_BYTES)).toString('hex');
+
+export const signatureOf = ({ meta }: Pick<StoredBundle, 'meta'>): string =>
+  Buffer.from(meta.subarray(HASH_BYTES)).toString();
 
 /** Returns the bundle, or null if the bytes are not a bundle with this hash. Does not check the signature. */
 export function decodeBundle({ bytes }: StoredBundle, hash: string): Bundle | null {

@@ -6,9 +6,11 @@
 
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Configuration, MachineCode } from '../../../core/types.ts';
-import { readBundles, storageOf, writeObject } from '../../../net/rpc/objects.ts';
+import { describeObject, listObjects, readBundles, storageOf, writeObject } from '../../../net/rpc/objects.ts';
+import { failure, withPeers } from '../../../net/rpc/peers.ts';
 import type { Access } from '../../../net/security.ts';
 import { hasOwnIssuer, signCode, whyNotSigned } from '../../../net/tls/code-signature.ts';
+import type { Credentials } from '../../../net/tls/credentials.ts';
 import type { Bundle } from '../../machine/code.ts';
 import { codeMissing } from '../../machine/programs/library.ts';
 import {
@@ -66,6 +68,42 @@ export async function storeBundle(place: BundlePlace, configuration: Configurati
     throw new ScriptoriumError('TOO_LARGE', message, { outcome: 'not-executed' });
   }
   await writeObject(access, scribes, storageOf(configuration).quorum, 'bundle', [bytes], meta, signal);
+}
+
+/**
+ * Makes the stored code independent of a secret or an authority that is being replaced. The running code is not enough:
+ * replaying the log, rolling a migration back and repairing the archive all need earlier code. Resolves when a quorum of
+ * scribes has each trusted bundle with a signature from this worker's own issuer. Rejects with a scribe's error.
+ */
+export async function signAllBundles(place: BundlePlace, configuration: Configuration): Promise<void> {
+  const credentials = place.access.security?.credentials ?? null;
+  if (credentials === null || credentials.authorities.length === 1) return;
+  for (const hash of await lackingOwnSignature(place, storageOf(configuration).quorum, credentials))
+    for await (const stored of candidates(place, hash)) {
+      const isTrusted = whyNotSigned(credentials, stored.bytes, signatureOf(stored)) === null;
+      const bundle = isTrusted ? decodeBundle(stored, hash) : null;
+      if (bundle === null) continue;
+      await storeBundle(place, configuration, bundle);
+      break;
+    }
+}
+
+/** Returns the hashes of the stored bundles of which no quorum has a copy that is signed under our own issuer. */
+function lackingOwnSignature(place: BundlePlace, quorum: number, credentials: Credentials): Promise<Set<string>> {
+  return withPeers(place.access, place.scribes, place.signal, async (links) => {
+    // Any `enough` scribes include a member of every quorum, so together they list every bundle.
+    const enough = links.length - quorum + 1;
+    const { answers, failed } = await listObjects(links, Math.max(enough, quorum));
+    if (answers.length < enough) throw failure('too few scribes have listed their code', failed, 'not-executed');
+    const listed = answers.flatMap(({ objects }) => objects);
+    const hashes = new Map(listed.flatMap(({ id, codeHash }) => (codeHash === null ? [] : [[id, codeHash] as const])));
+    const lacking = new Set(hashes.values());
+    for (const [id, hash] of hashes) {
+      if (!lacking.has(hash) || listed.filter((copy) => copy.id === id && copy.isWhole).length < quorum) continue;
+      if (hasOwnIssuer(credentials, signatureOf(await describeObject(links, id)))) lacking.delete(hash);
+    }
+    return lacking;
+  });
 }
 
 async function signedBefore(place: BundlePlace, { hash }: Bundle): Promise<StoredBundle | null> {

@@ -4,7 +4,7 @@
  * - records the code's identity in the log before the first command, which is called naming the machine;
  * - deploys new code automatically once all workers have been restarted with it;
  * - carries out the steps of an operator's `scriptorium upgrade-code`;
- * - keeps the bundle of the running code stored on the scribes.
+ * - keeps the bundle of the running code stored on the scribes, and all bundles signed under the newest secret.
  *
  * An automatic deploy upgrades only to code that has passed a dry run on a copy of the state (dry-run.ts).
  *
@@ -29,7 +29,7 @@ import type { MachineHost } from '../../machine/host.ts';
 import type { RunningWorker } from '../running-worker.ts';
 import type { Services } from '../services.ts';
 import type { Snapshots } from '../snapshots/snapshots.ts';
-import { storeBundle } from './bundles.ts';
+import { type BundlePlace, signAllBundles, storeBundle } from './bundles.ts';
 import {
   dryRunQueryOf,
   dryRunWithQuery,
@@ -72,6 +72,8 @@ export class Deploys {
    * The key (see `#keyOf`) of the code that was last stored on the scribes, or null if the code must be stored again.
    */
   #stored: string | null = null;
+  /** The key (see `#keyOf`) of the running code when `signAllBundles` last succeeded, or null if it must run again. */
+  #signed: string | null = null;
   /** The earliest time for the next attempt to store the running code, on the monotonic clock. */
   #storeAt = 0;
   /** The key (see `#keyOf`) of the running code when `#verify` last succeeded; null until then. */
@@ -89,6 +91,7 @@ export class Deploys {
     this.#polls = periodicJob(worker.alarms, failure, POLL_MILLIS, () => this.#poll());
     this.#unwatch = worker.options.access.security?.credentials?.onChange(() => {
       this.#stored = null;
+      this.#signed = null;
     });
   }
 
@@ -100,6 +103,11 @@ export class Deploys {
   /** True while new commands must wait, so that new code can be tested on the state after the log's last entry. */
   get holdsWrites(): boolean {
     return this.#holds > 0;
+  }
+
+  /** See `WorkerStatus.isCodeSigned`. */
+  get isCodeSigned(): boolean {
+    return this.#isInCharge && this.#signed === this.#keyOf(this.#worker.host.code);
   }
 
   get status(): WorkerStatus['deploy'] {
@@ -193,15 +201,27 @@ export class Deploys {
 
   /**
    * Stores the running code on the scribes again after the term, the members or the TLS credentials have changed. The
-   * scribes may have lost the bundle, or its signer or the signer's authority may soon be distrusted.
+   * scribes may have lost the bundle, or its signer or the signer's authority may soon be distrusted. For the latter
+   * reason, all earlier code is signed anew too.
    */
   async #keepStored(): Promise<void> {
-    const { host, alarms } = this.#worker;
+    const { host, alarms, driver } = this.#worker;
     const failure = 'the worker cannot store the running code on the scribes';
-    if (this.#keyOf(host.code) === this.#stored || !this.#isInCharge) return alarms.clear(FAILING_JOB, failure);
+    const key = this.#keyOf(host.code);
+    if ((key === this.#stored && key === this.#signed) || !this.#isInCharge) return alarms.clear(FAILING_JOB, failure);
     if (systemClock.now() < this.#storeAt) return;
     this.#storeAt = systemClock.now() + MIN_RETRY_MILLIS;
-    await alarms.attempt(FAILING_JOB, failure, () => this.#store(host.code)).catch(() => {});
+    const store = async (): Promise<void> => {
+      if (key !== this.#stored) await this.#store(host.code);
+      await signAllBundles(this.#place, driver.core.configuration.configuration);
+      this.#signed = key;
+    };
+    await alarms.attempt(FAILING_JOB, failure, store).catch(() => {});
+  }
+
+  get #place(): BundlePlace {
+    const { members, options, signal } = this.#worker;
+    return { access: options.access, scribes: members.voterAddresses, signal };
   }
 
   /** Returns a cache key that changes with the term, the cluster's configuration and the code. */
@@ -211,15 +231,11 @@ export class Deploys {
   }
 
   async #store(code: MachineCode): Promise<void> {
-    const { host, driver, members, options, signal } = this.#worker;
+    const { host, driver } = this.#worker;
     const key = this.#keyOf(code);
     const program = await host.programOf(code);
     if (program !== null && 'text' in program)
-      await storeBundle(
-        { access: options.access, scribes: members.voterAddresses, signal },
-        driver.core.configuration.configuration,
-        program,
-      );
+      await storeBundle(this.#place, driver.core.configuration.configuration, program);
     this.#stored = key;
   }
 

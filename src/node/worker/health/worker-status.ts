@@ -40,6 +40,7 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
     ...describeMachine(machine, current?.host),
     ...(answeringNodeMajor > 0 && { answeringNodeMajor }),
     deploy: current?.jobs?.deploys.status ?? null,
+    isCodeSigned: current?.jobs?.deploys.isCodeSigned ?? false,
     ...services,
     alarms: allAlarms(options),
     memory: current?.host.memory ?? null,

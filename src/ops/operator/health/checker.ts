@@ -17,6 +17,7 @@ import { checkHosts } from './hosts.ts';
 import { checkNetwork } from './network.ts';
 import { checkProtocols } from './protocols.ts';
 import { checkScribes } from './scribes.ts';
+import { checkSecrets } from './secrets.ts';
 import { checkServing } from './serving.ts';
 import { checkSnapshots } from './snapshots.ts';
 import { checkZones } from './zones.ts';
@@ -45,6 +46,7 @@ const RULES = [
   checkDisks,
   checkHosts,
   checkProtocols,
+  checkSecrets,
   checkZones,
   raisedByServers,
 ];

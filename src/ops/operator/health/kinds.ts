@@ -92,6 +92,26 @@ export const DERIVED_ALARMS = {
     costs: 'the two servers cannot work together, although both run',
     remedy: 'make a new certificate for the refused server with `certificate`, and copy the files to its host',
   },
+  'other-secret': {
+    severity: 'bad',
+    costs: 'the two sides cannot work together, although both run',
+    remedy: 'restart the side that has the new secret, with the old secret as its previous secret',
+  },
+  'failed-handshake': {
+    severity: 'bad',
+    costs: 'the two sides cannot work together, although both run',
+    remedy: 'let the OpenSSL of both hosts use TLS 1.3 with its usual ciphers, and restart the server that was limited',
+  },
+  'changing-secret': {
+    severity: 'warning',
+    costs: 'the previous secret still gives full access, and dropping it now would cut off what the alarm names',
+    remedy: 'restart each server and client with the new secret, and with the old secret as its previous secret',
+  },
+  'droppable-secret': {
+    severity: 'warning',
+    costs: 'the previous secret still gives full access',
+    remedy: 'restart the servers one by one without the previous secret',
+  },
   'full-standby': {
     severity: 'warning',
     costs: 'the worker would refuse commands if it became the leader',

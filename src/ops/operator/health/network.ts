@@ -10,6 +10,7 @@ import type { Alarm } from '../../../base/alarms/alarms.ts';
 import { formatCount, formatMicros } from '../../../base/format.ts';
 import { scribeKey } from '../../../core/messages.ts';
 import { isRefusedCertificate } from '../../../net/links/links.ts';
+import { isFailedHandshake, isOtherSecret } from '../../../net/tls/explain.ts';
 import { answered, type SilentScribe } from '../monitor/cluster-status.ts';
 import {
   about,
@@ -38,7 +39,7 @@ const HERE = 'this command';
  * Servers keep their links to a hung server open for seconds. So after such an error, an open link does not prove that
  * the silent server runs at another address.
  */
-const IS_SILENT = /in time|timed out|ETIMEDOUT|hang up/;
+const IS_SILENT = /in time|no answer within|timed out|ETIMEDOUT|hang up/;
 
 /** Returns the ids of the servers that have successfully connected to this address. */
 const whoReaches = (facts: ClusterFacts, address: string): readonly string[] =>
@@ -59,6 +60,10 @@ interface Silent {
   readonly linkedTo: readonly string[];
 }
 
+/** Returns the kind of alarm for a TLS failure that a new certificate would not mend; null for any other failure. */
+const codeOfTls = (failure: string | null | undefined): DerivedAlarmCode | null =>
+  isOtherSecret(failure) ? 'other-secret' : isFailedHandshake(failure) ? 'failed-handshake' : null;
+
 /** Returns the alarm that best explains why a server has not answered. */
 function alarmForSilent(facts: ClusterFacts, { title, address, why, answersAt, linkedTo }: Silent): Alarm {
   if (why.startsWith('WRONG_PROTOCOL'))
@@ -66,8 +71,8 @@ function alarmForSilent(facts: ClusterFacts, { title, address, why, answersAt, l
   if (answersAt !== null)
     return alarm('wrong-address', { subject: title, message: `it is at ${answersAt}, but is expected at ${address}` });
   const { refusal } = facts.cluster.brokenLinks.find((link) => link.from === null && link.address === address) ?? {};
-  if (refusal === 'BAD_CERTIFICATE')
-    return alarm('refused-certificate', { subject: title, message: `at ${address}: ${why}` });
+  const code = codeOfTls(why) ?? (refusal === 'BAD_CERTIFICATE' ? 'refused-certificate' : null);
+  if (code !== null) return alarm(code, { subject: title, message: `at ${address}: ${why}` });
   const reaching = whoReaches(facts, address);
   if (reaching.length > 0)
     return alarm('cut-link', {
@@ -108,7 +113,7 @@ const checkAddresses = (facts: ClusterFacts): readonly Alarm[] =>
 
 /** Returns the kind of alarm for a link that has failed with the error text `failure`. */
 export const codeOfCut = (failure: string | null | undefined): DerivedAlarmCode =>
-  isRefusedCertificate(failure) ? 'refused-certificate' : 'cut-link';
+  codeOfTls(failure) ?? (isRefusedCertificate(failure) ? 'refused-certificate' : 'cut-link');
 
 /** Reports each server that has answered the request for its status, but that another server cannot connect to. */
 function checkCuts(facts: ClusterFacts): readonly Alarm[] {
