@@ -19,6 +19,7 @@ const NAMES = {
   directory: '--dir',
   listen: '--listen',
   peers: '--peers',
+  peerCount: '--peer-count',
   secret: '--secret-file',
   tls: '--tls',
   insecure: '--insecure',
@@ -29,7 +30,7 @@ const NAMES = {
  * The command-line settings that this file needs. Two flags give the address at which peers reach this process:
  * `--address` in `scriptorium node`, and `--advertise` in `scriptorium scribe` and `scriptorium worker`.
  */
-type Given = Pick<Plan, 'peers' | 'listen'> &
+type Given = Pick<Plan, 'peers' | 'peerCount' | 'listen'> &
   Readonly<Record<'secretFile' | 'previousSecretFile' | 'admin', string | undefined>> &
   ({ readonly address: string | undefined } | { readonly advertise: string | undefined });
 
@@ -59,6 +60,7 @@ export async function startByPeers(
     address,
     listen,
     peers,
+    peerCount: given.peerCount,
     secret,
     names: { ...NAMES, address: name },
     log,

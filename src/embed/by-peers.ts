@@ -9,14 +9,18 @@
  */
 
 import { setMaxListeners } from 'node:events';
+import { isIP } from 'node:net';
 import { hostname } from 'node:os';
+import { LOST_QUORUM } from '../base/alarms/kinds.ts';
 import { periodicJob } from '../base/alarms/periodic-job.ts';
 import { nextChange } from '../base/changes.ts';
 import { ScriptoriumError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
-import type { PeriodicTask } from '../base/periodic-task.ts';
+import { PeriodicTask } from '../base/periodic-task.ts';
 import { randomHex } from '../base/random.ts';
+import { membersOf } from '../core/quorum.ts';
 import { addressOf, isAnyHost, isLoopback, splitAddress } from '../net/address.ts';
+import { serversAt } from '../net/name-lookup.ts';
 import { LOOPBACK_ONLY, type Security } from '../net/security.ts';
 import { openSharedPort, type PortShare, type SharedPort } from '../net/shared-port.ts';
 import type { Secret } from '../net/tls/secret.ts';
@@ -28,12 +32,14 @@ import { findCluster, reportUnlisted, whyLeftBehind } from '../ops/bootstrap/dis
 import type { Peer } from '../ops/bootstrap/forming.ts';
 import { IssuedCertificates } from '../ops/bootstrap/issued-certificates.ts';
 import { join, wantsToJoin } from '../ops/bootstrap/joining.ts';
+import { reportLostDisks } from '../ops/bootstrap/lost-disks.ts';
 import { runWithoutSecret, takeFirstSecret } from '../ops/bootstrap/no-secret.ts';
-import { checkOwnership } from '../ops/bootstrap/ownership.ts';
+import { checkNoTwin, checkOwnership } from '../ops/bootstrap/ownership.ts';
+import { localAmong, PeerName } from '../ops/bootstrap/peer-name.ts';
 import { NO_CLUSTER } from '../ops/bootstrap/peer-query.ts';
 import { PeerWaiter } from '../ops/bootstrap/peer-waiter.ts';
 import { Peering } from '../ops/bootstrap/peering.ts';
-import { checkReachable, type OptionNames, ownPeer, peersAt } from '../ops/bootstrap/peers.ts';
+import { checkReachable, type OptionNames, ownPeer, peerAt, peersAt } from '../ops/bootstrap/peers.ts';
 import { ReplacedHosts } from '../ops/bootstrap/replaced-hosts.ts';
 import { form, readVolume, type Volume } from '../ops/bootstrap/volume.ts';
 import type { JournalIdentity } from '../storage/journal-types.ts';
@@ -44,6 +50,8 @@ const WORKER_PORT = 7120;
 const CHECK_MILLIS = 5000;
 /** How often a node asks the other servers for their lists of peers, while its own list lacks a voter. */
 const LISTS_MILLIS = 500;
+/** How often the DNS name of the peers is resolved, and how often a scribe without a leader looks for lost disks. */
+const LOOK_MILLIS = 2000;
 const POLL_MILLIS = { min: 10, max: 250 };
 /** The id of a scribe that was given neither an address nor peers. Such a scribe listens on a free loopback port. */
 const FIRST = 'first';
@@ -61,6 +69,7 @@ interface Place {
 
 interface ScribePlace extends Place {
   readonly identity?: Partial<JournalIdentity>;
+  readonly contacts?: () => readonly string[];
 }
 
 export interface WorkerPlace extends Place {
@@ -93,6 +102,8 @@ export interface Plan {
   readonly address: string | undefined;
   readonly listen: string | undefined;
   readonly peers: readonly string[];
+  /** If set, `peers` is one DNS name, which should have this many addresses. */
+  readonly peerCount?: number | undefined;
   /** The cluster's secret, or null if there is none. `Servers.stop` calls its `close` method. */
   readonly secret: Secret | null;
   /** The directory with certificates from an authority, in place of a secret. */
@@ -125,11 +136,30 @@ function listenOf({ listen }: Plan, address: string): { readonly host: string; r
   return { host: listen === undefined ? listeningHost(host) : host, port };
 }
 
+/** Returns the DNS name that stands for all peers, or null for a fixed list. Throws BAD_OPTION. */
+function peerNameOf({ address, peers, peerCount, scribe, names }: Plan): PeerName | null {
+  if (peerCount === undefined) return null;
+  const bad = (name: string, why: string) => new ScriptoriumError('BAD_OPTION', `${name}: ${why}`);
+  const [name] = peers;
+  if (name === undefined || peers.length > 1 || isIP(splitAddress(name).host) !== 0)
+    throw bad(names.peerCount, `it requires that ${names.peers} is one DNS name with a port`);
+  checkReachable(name, names.peers);
+  if (scribe === null || address === undefined) return new PeerName(name, peerCount, () => serversAt(name));
+  const { host, port } = splitAddress(address);
+  if (isIP(host) === 0 || port !== splitAddress(name).port)
+    throw bad(names.address, `with ${names.peerCount}, give this node's IP address and the port of ${name}`);
+  return new PeerName(name, peerCount, () => serversAt(name, isIP(host)));
+}
+
 /**
  * Splits the peers into this node's scribe (`own`) and the others. `own` is absent if the node has no scribe, or the
  * scribe has no address yet. Throws BAD_OPTION if the options are inconsistent.
  */
-function peersOf(plan: Plan): { readonly own?: Peer | undefined; readonly others: readonly Peer[] } {
+function peersOf(plan: Plan): {
+  readonly own?: Peer | undefined;
+  readonly others: readonly Peer[];
+  readonly name: PeerName | null;
+} {
   const { address, listen, peers, secret, scribe, names } = plan;
   const bad = (name: string, why: string) => new ScriptoriumError('BAD_OPTION', `${name}: ${why}`);
   if (address !== undefined) checkReachable(address, names.address);
@@ -138,14 +168,17 @@ function peersOf(plan: Plan): { readonly own?: Peer | undefined; readonly others
     throw bad(names.peers, 'it is missing; a node that runs only a worker needs the addresses of the scribes');
   if (scribe === null && isListed)
     throw bad(names.peers, `${address} runs only a worker; on every node, name only the scribes in this list`);
-  const all = peersAt(scribe === null || address === undefined || isListed ? peers : [...peers, address], names.peers);
+  const name = peerNameOf(plan);
+  const fixed = name === null ? peers : [];
+  const all = peersAt(scribe === null || address === undefined || isListed ? fixed : [...fixed, address], names.peers);
   const own = scribe === null ? undefined : ownPeer(all, address ?? listen, hostname());
   if (scribe !== null && own === undefined && all.length > 0)
     throw bad(
       names.peers,
-      `no peer matches this host's name, ${hostname()}; set ${names.address} to this node's own address in the list`,
+      `no peer matches this host's name, ${hostname()}; set ${names.address} to this node's own address in the list, ` +
+        `or set ${names.peerCount} if one name stands for all peers`,
     );
-  if (scribe !== null && own === undefined && listen !== undefined)
+  if (scribe !== null && own === undefined && listen !== undefined && name === null)
     throw bad(names.listen, `it requires ${names.address}`);
   const others = all.filter((peer) => peer !== own);
   const open = [...peers, address, listen].find((at) => at && !isLoopback(splitAddress(at).host));
@@ -156,7 +189,7 @@ function peersOf(plan: Plan): { readonly own?: Peer | undefined; readonly others
       `it is needed for ${open}; create a secret with \`openssl rand -hex 32\`, and give the same one to every node; ` +
         `or give certificates with ${names.tls}, or let anyone connect with ${names.insecure}`,
     );
-  return { own, others };
+  return { own, others, name };
 }
 
 /** The running scribe and worker of one node. */
@@ -165,7 +198,10 @@ export class Servers {
   scribe: ScribeNode | null = null;
   /** Null until the worker runs, or if the node has no worker. */
   worker: WorkerNode | null = null;
-  /** `host:port` at which other nodes reach these servers. For a worker without an address, empty until it starts. */
+  /**
+   * `host:port` at which other nodes reach these servers. For a worker without an address, empty until it starts. For a
+   * scribe that has yet to find its address in DNS, the name of the peers.
+   */
   address: string;
   /**
    * The TLS credentials that were made last. Until the cluster's id is known, they name no cluster. Each server that
@@ -208,12 +244,12 @@ export class Servers {
   }
 
   private constructor(plan: Plan, certificates: IssuedCertificates | undefined) {
-    const { own, others } = peersOf(plan);
+    const { own, others, name } = peersOf(plan);
     const { signal } = this.#controller;
     setMaxListeners(0, signal); // each query to a peer adds a listener
     this.#plan = plan;
-    this.address = own?.address ?? plan.address ?? '';
-    this.#peering = new Peering({ ...plan, others, certificates, signal });
+    this.address = own?.address ?? plan.address ?? (plan.scribe === null ? undefined : name?.name) ?? '';
+    this.#peering = new Peering({ ...plan, others, name, certificates, signal });
     this.#joiner = new PeerWaiter(plan.log, signal);
     this.failed = new Promise((resolve) => {
       this.#fail = (cause) => {
@@ -233,6 +269,9 @@ export class Servers {
     if (this.#stopping !== null) return 'the node was stopped';
     const status = this.scribe?.status();
     const joining = status !== undefined && wantsToJoin(status) ? this.#joiner.why : null;
+    // Lost disks are the cause behind whatever else the servers wait for.
+    const lost = status?.notReady ? status.alarms?.find(({ code }) => code === LOST_QUORUM.code) : undefined;
+    if (lost !== undefined) return lost.message;
     if (!this.#hasStarted) return this.#peering.waiter.why ?? 'it is starting';
     const ofScribe = joining ?? status?.notReady ?? null;
     const ofWorker = this.worker?.whyNotReady() ?? null;
@@ -292,14 +331,54 @@ export class Servers {
     ];
   }
 
+  /** The addresses that, according to this node, should be the members. */
+  get #listed(): readonly string[] {
+    const { name, ownAddress } = this.#peering;
+    if (name === null) return this.#scribes;
+    const { configuration = { scribes: [] } } = this.scribe?.summary ?? this.worker?.summary ?? {};
+    const members = membersOf(configuration).map(({ address }) => address);
+    return [...new Set([...(ownAddress === undefined ? [] : [ownAddress]), ...name.listed(members)])];
+  }
+
   /** Gives the servers the list of peers for their statuses. A node with neither peers nor an address has no list. */
   get #listing(): Pick<Place, 'listedPeers'> {
     const { address, peers } = this.#plan;
-    return address === undefined && peers.length === 0 ? {} : { listedPeers: () => this.#scribes };
+    return address === undefined && peers.length === 0 ? {} : { listedPeers: () => this.#listed };
   }
 
-  async #start(own: Peer | undefined): Promise<void> {
+  /** Resolves the DNS name of the peers now and from then on. Returns this node's scribe, once the name includes it. */
+  async #follow(name: PeerName, given: Peer | undefined): Promise<Peer | undefined> {
+    const { scribe, listen, names } = this.#plan;
+    const refresh = async (): Promise<void> => {
+      const before = name.addresses.join();
+      await name.refresh();
+      if (name.addresses.join() === before || this.#stopping !== null) return;
+      this.#plan.log.info({ name: name.name, addresses: name.addresses }, 'the name of the peers has new addresses');
+      if (this.#scribes.length > 0) this.worker?.setScribeAddresses(this.#scribes);
+    };
+    await refresh();
+    this.#watches.push(new PeriodicTask(LOOK_MILLIS, refresh, this.#fail));
+    if (scribe === null) return undefined;
+    let own = given;
+    while (own === undefined) {
+      const local = listen !== undefined && name.addresses.includes(listen) ? [listen] : localAmong(name.addresses);
+      const hint = `set ${names.address} to this node's own address`;
+      if (local.length > 1)
+        throw new ScriptoriumError('BAD_OPTION', `${names.peers}: this host has ${local.join(' and ')}; ${hint}`);
+      if (local[0] !== undefined) own = peerAt(local[0]);
+      else {
+        const known = name.whyNotExact ?? `the name has ${name.addresses.join(', ')}`;
+        await this.#peering.waiter.pause(`no address of ${name.name} belongs to this host: ${known}; wait, or ${hint}`);
+      }
+    }
+    this.#peering.ownAddress = own.address;
+    return own;
+  }
+
+  async #start(given: Peer | undefined): Promise<void> {
     const { scribe, worker } = this.#plan;
+    const { name } = this.#peering;
+    const own = name === null ? given : await this.#follow(name, given);
     if (scribe !== null) await this.#startScribe(scribe, own);
     if (worker !== null) await this.#startWorker(worker);
     this.#proceed();
@@ -332,7 +411,7 @@ export class Servers {
     //
     // In a process without a worker, the operator can skip the wait by listing the scribe as its own peer. The wait
     // might otherwise never end: separate workers of the lost cluster keep connecting until the scribe has a new one.
-    const isAlone = (this.#plan.worker === null ? this.#plan.peers : peering.others).length === 0;
+    const isAlone = this.#plan.worker === null ? this.#plan.peers.length === 0 : !peering.hasOthers;
     const mayBeMissed = given !== undefined && isAlone && peering.secret !== null;
     let formatted = await readVolume(role);
     while (formatted === null) {
@@ -352,10 +431,12 @@ export class Servers {
       advertise: own.address,
       tls,
       identity: { storageUuid },
+      contacts: () => peering.others.map(({ address }) => address),
     });
     this.security = tls;
     this.scribe = scribe;
     void scribe.failed.then(this.#fail);
+    checkNoTwin(peering, localVolume, formatted).catch(this.#fail);
     this.#joining = this.#join(scribe).catch(this.#fail);
     const compare = async () => reportUnlisted(peering, scribe);
     const failure = "the scribe cannot compare its list of peers with the cluster's members";
@@ -369,6 +450,8 @@ export class Servers {
     this.#replacedHosts = replacedHosts;
     const cannotAsk = 'the scribe cannot ask the other servers for their lists of peers';
     this.#watches.push(periodicJob(scribe.metrics.alarms, cannotAsk, LISTS_MILLIS, () => replacedHosts.poll()));
+    const look = () => reportLostDisks(peering, scribe);
+    this.#watches.push(periodicJob(scribe.metrics.alarms, 'the scribe cannot look for lost disks', LOOK_MILLIS, look));
   }
 
   /** Makes the scribe a voting member of its cluster, if it is not one yet. */
@@ -420,10 +503,11 @@ export class Servers {
     this.worker = worker;
     this.security = tls;
     void worker.failed.then(this.#fail);
-    if (peering.others.length === 0) return;
+    if (!peering.hasOthers) return;
+    if (peering.name !== null && this.#scribes.length > 0) worker.setScribeAddresses(this.#scribes); // DNS may be newer
     const failure = 'the worker cannot ask its peers which cluster they belong to';
     const watch = periodicJob(worker.alarms, failure, CHECK_MILLIS, async () => {
-      const error = await whyLeftBehind(peering, worker, scribes.length);
+      const error = await whyLeftBehind(peering, worker, this.#listed.length);
       if (error !== null) this.#fail(error);
     });
     this.#watches.push(watch);

@@ -6,6 +6,7 @@ import {
   ANYTHING,
   BOOLEAN,
   checkArgument,
+  integer,
   OBJECT,
   oneOf,
   optionsCheck,
@@ -14,6 +15,7 @@ import {
   TEXT,
 } from '../base/options.ts';
 import { checkServerRuntime } from '../base/runtime.ts';
+import { MAX_SCRIBES } from '../core/limits.ts';
 import { workerTiming } from '../core/timing.ts';
 import { ADDRESS, CLUSTER_ID } from '../net/rpc/option-rules.ts';
 import type { Bundle } from '../node/machine/code.ts';
@@ -33,6 +35,7 @@ const NAMES: OptionNames = {
   address: 'address',
   listen: 'listen',
   peers: 'peers',
+  peerCount: 'peerCount',
   secret: 'secret',
   tls: 'tls',
   insecure: 'insecure',
@@ -47,6 +50,7 @@ const checkSettings = optionsCheck<NodeSettings>({
   address: ADDRESS,
   listen: ADDRESS,
   peers: arrayOf('an array of host:port', ADDRESS),
+  peerCount: integer(1, MAX_SCRIBES),
   secret: ANYTHING, // `Secret.from` checks it; a rule's error message would reveal the secret
   previousSecret: ANYTHING,
   tls: TEXT,
@@ -96,6 +100,7 @@ export async function startServers(settings: NodeSettings, context: Context): Pr
     address,
     listen,
     peers,
+    peerCount: settings.peerCount,
     scribe: roles.includes('scribe') ? scribeOf(settings, context) : null,
     worker: roles.includes('worker') ? workerOf(settings, context) : null,
     secret:
@@ -128,6 +133,7 @@ function workerOf(settings: NodeSettings, { log: logger, bundle }: Context): Wor
     address,
     listen,
     peers,
+    peerCount,
     secret,
     previousSecret,
     tls,

@@ -39,6 +39,15 @@ export interface NodeSettings
    */
   readonly peers?: readonly string[] | undefined;
   /**
+   * The expected number of nodes with a scribe, from 1 to 15, if `peers` is one DNS name that has an address for each
+   * of them. The name is resolved every 2 s. The cluster first forms only when the name has exactly this many
+   * addresses. An answer with fewer addresses never removes a member. `address`, if given, must be an IP address; by
+   * default it is the address of the name that belongs to this host.
+   * @defaultValue none: each entry of `peers` is one node
+   * @example await startNode({ directory, machine, secret, peers: ['shop.default.svc:7101'], peerCount: 3 });
+   */
+  readonly peerCount?: number | undefined;
+  /**
    * At least 32 random bytes, for example from `openssl rand -hex 32`. It must be the same on all nodes. All
    * certificates are derived from the secret, so it gives full access to the cluster. White space around it is ignored.
    * @defaultValue none. Without `tls` or `insecure`, all addresses must then be loopback addresses, and every user of

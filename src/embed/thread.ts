@@ -66,7 +66,10 @@ function serve(servers: Servers): void {
     else if (message.kind === 'abort') callee.abort(message.id);
     else void stop('the node was stopped');
   });
-  post({ kind: 'started', address: servers.address });
+  const tellAddress = (): void => post({ kind: 'started', address: servers.address });
+  tellAddress();
+  // A node that looks for its address in DNS may find it only later.
+  if (settings.peerCount !== undefined) servers.started.then(tellAddress, () => {});
   watchServers(servers, (view) => post({ kind: 'view', view }));
   void servers.failed.then((cause) => {
     fail(cause);

@@ -13,6 +13,7 @@ import { type LookupAddress, promises } from 'node:dns';
 import { readFileSync } from 'node:fs';
 import { isIP, type LookupFunction } from 'node:net';
 import { type Clock, systemClock } from '../base/clock.ts';
+import { addressOf, isAnyHost, splitAddress } from './address.ts';
 
 /** How long each method of resolving may take before the next method is tried as well. */
 export const HEAD_START_MILLIS = 100;
@@ -161,6 +162,30 @@ const names = new NameLookup({
   system: (host, hints) => promises.lookup(host, { all: true, hints }),
   direct: resolveDirectly,
 });
+
+/**
+ * Returns `ip:port` for each server behind the address `host:port`. A server with both IPv4 and IPv6 must count once,
+ * so the result has only one family: `family` if given, else IPv4 if the name has such an address. Rejects with the
+ * resolver's error.
+ */
+export async function serversAt(address: string, family?: number): Promise<readonly string[]> {
+  const { host, port } = splitAddress(address);
+  const found = (await names.find(host)).filter((one) => !isAnyHost(one.address) && !one.address.includes('%'));
+  const wanted = family ?? (found.some((one) => one.family === 4) ? 4 : 6);
+  return [...new Set(found.flatMap((one) => (one.family === wanted ? addressOf(one.address, port) : [])))];
+}
+
+/**
+ * Replaces each name that stands for several servers with the addresses of those servers. Never rejects: an address
+ * that cannot be resolved stays in the list, so that the attempt to connect reports the error.
+ */
+export async function expandNames(addresses: readonly string[]): Promise<readonly string[]> {
+  const expand = async (address: string): Promise<readonly string[]> => {
+    const servers = isIP(splitAddress(address).host) === 0 ? await serversAt(address).catch(() => []) : [];
+    return servers.length > 1 ? servers : [address];
+  };
+  return [...new Set((await Promise.all(addresses.map(expand))).flat())];
+}
 
 /** The option `lookup` for `net.connect`. Every connection to a server of the cluster uses it. */
 export const lookup: LookupFunction = (host, { all, hints }, done) => {

@@ -132,7 +132,7 @@ export async function repairDirectory(directory: string, cut: CutPlace | null): 
   throw new ScriptoriumError(
     'WRONG_IDENTITY',
     `${directory} belongs to scribe ${owner}, which must not vote after losing entries; nothing was cut. ` +
-      'Restart the scribe with an empty directory. If this is the only copy of the log, run `scriptorium repair`',
+      'If the other scribes serve without it, replace its disk. Otherwise run `scriptorium repair`',
   );
 }
 

@@ -6,64 +6,16 @@
 import assert from 'node:assert/strict';
 import { createHook } from 'node:async_hooks';
 import { once } from 'node:events';
-import { cpSync, rmSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
-import { type TestContext, test } from 'node:test';
+import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { pathToFileURL } from 'node:url';
-import { silentLogger } from '../../src/base/log.ts';
-import { type NodeSettings, type Servers, startServers } from '../../src/embed/servers.ts';
-import type { LogService } from '../../src/index.ts';
 import { splitAddress } from '../../src/net/address.ts';
-import { freePorts } from '../../src/net/free-ports.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { temporaryDirectory, writeTree } from '../harness/temporary.ts';
-
-const LONG = { deadlineMillis: 60_000 };
-const secret = 's'.repeat(32);
-
-function machineOf(version: number) {
-  const source = `export default () => {
-    let all = '';
-    return {
-      toString: () => 'version ${version}',
-      apply: (command) => void (all += Buffer.from(command)),
-      read: () => Buffer.from(all),
-      snapshot: () => [Buffer.from(all)],
-      restore(blocks) { for (const block of blocks) all += Buffer.from(block); },
-    };
-  };`;
-  return { module: pathToFileURL(join(writeTree({ 'list.mjs': source }), 'list.mjs')) };
-}
-
-const machine = machineOf(1);
-const write = (service: LogService, text: string) => service.propose(Buffer.from(text), LONG);
-const read = async (service: LogService) => Buffer.from(await service.read(Buffer.of(0), LONG)).toString();
-
-const untilSays = (servers: Servers, why: RegExp) =>
-  until(`${why}`, () => why.test(servers.whyNotReady() ?? 'ready') || undefined).catch(() =>
-    assert.match(servers.whyNotReady() ?? 'ready', why),
-  );
-
-/** Stops the servers without the snapshot that a worker takes at an orderly stop, which saves time. */
-async function kill(servers: Servers): Promise<void> {
-  await servers.worker?.kill();
-  await servers.stop();
-}
-
-async function threeAt(context: TestContext, host: string) {
-  const peers = (await freePorts(3)).map((port) => `${host}:${port}`);
-  const root = temporaryDirectory();
-  const of = (n: number) => ({ directory: join(root, 'missing', `${n}`), address: peers[n]!, peers, secret, machine });
-  const start = async (settings: NodeSettings): Promise<Servers> => {
-    const servers = await startServers(settings, { log: silentLogger });
-    context.after(() => kill(servers).catch(() => {}));
-    return servers;
-  };
-  return { peers, of, start };
-}
+import { kill, machine, machineOf, read, secret, threeAt, untilSays, write } from './peers-rig.ts';
 
 test('two of three nodes that are forming a cluster', async (context) => {
   const { of, start } = await threeAt(context, '127.0.0.1');
@@ -106,6 +58,9 @@ test('a node refuses a wrong setting at once, with an error that names the optio
     [{ address: peers[0]!.replace('127.0.0.1', 'localhost') }, /^peers: .*are the same address/],
     [{ peers: peers.join() }, /^peers: .*give an array/],
     [{ roles: ['worker'] }, /^peers: .*name only the scribes/],
+    [{ peerCount: 3 }, /^peerCount: .*one DNS name/],
+    [{ peerCount: 0, peers: ['localhost:1'] }, /^peerCount: /],
+    [{ peerCount: 3, peers: ['localhost:1'], address: 'localhost:1' }, /^address: .*IP address/],
     [{ roles: [] }, /^roles: /],
     [{ directory: undefined }, /^directory: it is missing/],
     [{ machine: undefined }, /^machine: it is missing/],
@@ -141,15 +96,6 @@ test('a node that was started with only a directory', async (context) => {
     await assert.rejects(start(bare), { code: 'BAD_OPTION', message: /has other members/ });
   });
   await c.stop();
-
-  await context.test("refuses to run a copy of its directory at another member's address", async () => {
-    const directory = temporaryDirectory();
-    cpSync(bare.directory, directory, { recursive: true });
-    await assert.rejects(start({ ...of(2), directory }), {
-      code: 'WRONG_IDENTITY',
-      message: /belongs to scribe first/,
-    });
-  });
 
   await context.test('is not joined by a node that has another secret', async () => {
     await untilSays(

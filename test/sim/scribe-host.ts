@@ -4,7 +4,7 @@
  */
 import type { Persist, ReadLog, ScribeEffects, ScribeEvent } from '../../src/core/effects.ts';
 import type { Message, PeerKey } from '../../src/core/messages.ts';
-import { membersOf } from '../../src/core/quorum.ts';
+import { membersOf, peerAddressesOf } from '../../src/core/quorum.ts';
 import type { ScribeCore } from '../../src/core/scribe/core.ts';
 import type { Batch } from '../../src/core/types.ts';
 import type { ScribeDriver } from '../../src/node/scribe/driver.ts';
@@ -99,7 +99,7 @@ export class ScribeHost extends Host implements LogStore {
           timing,
           clock: this.clock,
           send: (to, message) => this.#say(to, message),
-          want: (addresses) => this.#wantLinks(addresses),
+          want: (configuration) => this.#wantLinks(new Set(peerAddressesOf(configuration, storageUuid))),
           failed: (error) => {
             throw error instanceof Violation ? error : new Violation('driver-gave-up', `${this.site}: ${error}`);
           },

@@ -143,7 +143,21 @@ export const SECOND_CLUSTER: AlarmKind = {
   code: 'second-cluster',
   severity: 'bad',
   costs: 'writes go to two separate logs, and only one of the logs can be kept',
-  remedy: 'restart this server with its peers and an empty directory, or stop the callers',
+  remedy: 'see which cluster has the data that you need, stop the other cluster, and set its directories aside',
+};
+
+export const LOST_QUORUM: AlarmKind = {
+  code: 'lost-quorum',
+  severity: 'bad',
+  costs: 'nothing is served, and waiting does not help',
+  remedy: 'start a node on one of the lost disks, or see docs/operating/lost-quorum.md',
+};
+
+export const FENCED_SCRIBE: AlarmKind = {
+  code: 'fenced-scribe',
+  severity: 'bad',
+  costs: 'this leader does not count the scribe; the next leader would, and acknowledged writes could be lost',
+  remedy: 'give the scribe a new disk with `members replace`, before another worker leads',
 };
 
 export const FAULTY_PEER: AlarmKind = {
@@ -202,6 +216,8 @@ export const SERVER_ALARMS: readonly AlarmKind[] = [
   ABSENT_PEER,
   UNLISTED_MEMBER,
   SECOND_CLUSTER,
+  LOST_QUORUM,
+  FENCED_SCRIBE,
   FAULTY_PEER,
   FAILING_REPAIR,
   FAILING_COMPACTION,

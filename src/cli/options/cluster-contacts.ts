@@ -7,6 +7,7 @@
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { ScriptoriumError } from '../../base/errors.ts';
+import { expandNames } from '../../net/name-lookup.ts';
 import { ANYBODY, firstCluster } from '../../net/rpc/status-queries.ts';
 import { openSecurity } from '../../net/security.ts';
 import { tunnels } from '../../net/tunnels.ts';
@@ -48,7 +49,9 @@ interface Known {
 
 /** Returns the addresses and credentials for the cluster that the options name, by default `./data/cluster.json`. */
 export async function contactsIn(settings: ClusterAccess & Pick<Contacts, 'scribes' | 'workers'>): Promise<Known> {
-  const { scribes, workers, tls } = settings;
+  const { tls } = settings;
+  const scribes = await expandNames(settings.scribes);
+  const workers = await expandNames(settings.workers);
   if (!isClusterGiven(settings) && scribes.length + workers.length > 0) {
     const security = tls === undefined ? undefined : (await openSecurity(tls)).security;
     return { contacts: { access: firstCluster(security), scribes, workers }, file: null };

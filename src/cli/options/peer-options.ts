@@ -2,7 +2,8 @@
  * The options `--peers` and `--secret-file`, which replace the cluster file and the certificates. With them, servers
  * form or find their cluster from the scribes' addresses, and derive their certificates from a shared secret.
  */
-import { addresses, badOption, filePath, type Settings } from './options.ts';
+import { MAX_SCRIBES } from '../../core/limits.ts';
+import { addresses, badOption, filePath, integer, type Settings } from './options.ts';
 import { dashed } from './settings.ts';
 
 export const peerOptions = {
@@ -19,6 +20,13 @@ export const peerOptions = {
     description: 'File with the old secret, which is accepted too while the secret is being changed.',
   }),
 };
+
+/** Only servers take this option. A command asks every address of a name, however many there are. */
+export const peerCount = integer({
+  description: 'Expected number of scribes, if --peers is one DNS name that has an address for each.',
+  minimum: 1,
+  maximum: MAX_SCRIBES,
+});
 
 interface ByPeers {
   readonly peers: readonly string[];

@@ -11,6 +11,7 @@ import { setStallAwareTimeout, systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { random } from '../../base/random.ts';
 import { hostAndPort } from '../../net/address.ts';
+import { expandNames } from '../../net/name-lookup.ts';
 import {
   Connection,
   type ConnectionOptions,
@@ -38,11 +39,12 @@ export interface LeaderFinderOptions extends Omit<ConnectionOptions, 'address' |
 
 /** Chooses the worker to which a client sends its requests. Workers are identified by their address, as `host:port`. */
 export class LeaderFinder {
+  readonly #given: readonly string[];
   readonly #known: KnownWorkers;
   readonly #options: LeaderFinderOptions;
   /**
-   * For each address in the client's options: the error with which the server there refused the last attempt to
-   * connect, for example because of a wrong certificate or cluster. Null if the server did not refuse.
+   * For each address in the client's options, and each server behind such an address: the error with which the server
+   * refused the last attempt to connect, for example because of a wrong certificate or cluster. Null if it did not.
    */
   readonly #refusals: Map<string, ScriptoriumError | null>;
   readonly #standbys: StandbyConnections;
@@ -66,6 +68,7 @@ export class LeaderFinder {
 
   constructor(given: readonly string[], options: LeaderFinderOptions) {
     const contacts = given.map(hostAndPort);
+    this.#given = contacts;
     this.#known = new KnownWorkers(contacts);
     this.#options = options;
     this.#refusals = new Map(contacts.map((address) => [address, null]));
@@ -217,7 +220,9 @@ export class LeaderFinder {
       if (this.#refusals.has(address)) this.#refusals.set(address, refusal);
     };
     const dial = () => Connection.open({ ...options, ...access, ...discovery, address, wantsWorker: true }, signal);
-    const connection = await (beforeDial?.(address, signal).then(dial) ?? dial()).catch((error: unknown) => {
+    const expanded = discover && this.#given.includes(address) ? this.#learnBehind(address) : null;
+    const connection = await (beforeDial?.(address, signal).then(dial) ?? dial()).catch(async (error: unknown) => {
+      if (isRefusal(error)) await expanded; // `#explain` must know whether other servers are behind the address
       note(isRefusal(error) ? error : null);
       throw error;
     });
@@ -237,6 +242,18 @@ export class LeaderFinder {
       this.#standbys.ended(connection);
     });
     return connection;
+  }
+
+  /**
+   * Learns the servers behind a DNS name with several addresses. A connection to the name reaches only the first server
+   * that accepts it, and that server may hang, have no worker, or belong to no cluster yet.
+   */
+  async #learnBehind(name: string): Promise<void> {
+    const servers = await expandNames([name]);
+    if (servers.length === 1) return;
+    this.#learn(servers);
+    for (const server of servers) if (!this.#refusals.has(server)) this.#refusals.set(server, null);
+    for (const server of this.#refusals.keys()) if (!this.addresses.includes(server)) this.#refusals.delete(server);
   }
 
   #learn(addresses: readonly string[]): void {

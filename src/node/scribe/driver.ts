@@ -27,7 +27,6 @@ import type {
   ScribeStart,
 } from '../../core/effects.ts';
 import type { Message, PeerKey } from '../../core/messages.ts';
-import { peerAddressesOf } from '../../core/quorum.ts';
 import { ScribeCore } from '../../core/scribe/core.ts';
 import { type Batch, type Configuration, isStub, lastIndex } from '../../core/types.ts';
 import type { IndexRange, JournalStore, LogStore } from './log-store.ts';
@@ -63,8 +62,8 @@ export interface ScribeDriverOptions {
   send(to: PeerKey, message: Message): boolean;
   /** If absent, there is no fast path, and the core handles every message. */
   readonly fastPath?: FastPathOptions;
-  /** Called with the addresses of the other scribes. Links to them must be kept open, to read their logs (R16). */
-  want(addresses: ReadonlySet<string>): void;
+  /** Called with the newest configuration. Links to its other members must be kept open, to read their logs (R16). */
+  want(configuration: Configuration): void;
   /** Called when a write has failed permanently. The driver has already stopped. */
   failed(error: unknown): void;
   /** Called when a good copy of the damaged entries `from` to `to` has become durable. */
@@ -323,6 +322,6 @@ export class ScribeDriver {
    */
   #wantPeers(): void {
     this.#dialledIn = this.#core.peers.configuration;
-    this.#options.want(new Set(peerAddressesOf(this.#dialledIn, this.#options.start.storageUuid)));
+    this.#options.want(this.#dialledIn);
   }
 }

@@ -37,17 +37,18 @@ import { LeaderWatch } from './leader-watch.ts';
 import type { HostedLog, LogHost } from './log-host.ts';
 import { type IndexRange, JournalStore } from './log-store.ts';
 import type { ScribeNodeOptions } from './options.ts';
-import { ScribeReadiness } from './readiness.ts';
+import { NO_LEADER_HEARD, ScribeReadiness } from './readiness.ts';
 import { ArchiveMark } from './retention/archive-mark.ts';
 import { Holds } from './retention/holds.ts';
 import { LogStart } from './retention/log-start.ts';
+import { StallWatch } from './stall-watch.ts';
 import { TimeSignal } from './time-signal.ts';
 import { WorkerSearch } from './worker-search.ts';
 
 /** The options of a scribe that concern its log. */
 type LogOptions = Pick<
   ScribeNodeOptions,
-  'electionTimeoutMillis' | 'maxLeaseMillis' | 'maxUnarchivedBytes' | 'maxLocalBytes'
+  'electionTimeoutMillis' | 'maxLeaseMillis' | 'maxUnarchivedBytes' | 'maxLocalBytes' | 'contacts'
 >;
 
 /** What `ScribeLog.open` reads from the disk. */
@@ -70,6 +71,7 @@ export class ScribeLog implements HostedLog {
   readonly #archive: ArchiveMark;
   readonly #timeSignal: TimeSignal;
   readonly #search: WorkerSearch;
+  readonly #stalls: StallWatch;
   readonly #leaderWatch: LeaderWatch;
   readonly #holds = new Holds(systemClock);
   readonly #readiness = new ScribeReadiness();
@@ -98,6 +100,7 @@ export class ScribeLog implements HostedLog {
     this.#logStart = this.#makeLogStart();
     this.#links = this.#makeLinks();
     this.#timeSignal = new TimeSignal(this.#links);
+    this.#stalls = this.#makeStallWatch(options);
     this.#blobs = this.#makeBlobStore(options);
     this.#search = this.#makeWorkerSearch();
   }
@@ -140,6 +143,11 @@ export class ScribeLog implements HostedLog {
     const state = this.#driver.stopped ? 'failed' : membershipState;
     const ofHost = this.#host.status();
     const isSettled = this.settledVoters.some((voter) => voter.storageUuid === storageUuid);
+    const notReady = this.#readiness.whyNot(
+      { state, noSpace: ofHost.noSpace, isSettled },
+      following,
+      systemClock.now(),
+    );
     return {
       scribeId,
       storageUuid,
@@ -154,7 +162,7 @@ export class ScribeLog implements HostedLog {
       ...this.#logStart.status,
       commitIndex: commit.index,
       state,
-      notReady: this.#readiness.whyNot({ state, noSpace: ofHost.noSpace, isSettled }, following, systemClock.now()),
+      notReady: notReady === NO_LEADER_HEARD ? (this.#stalls.whyFenced ?? notReady) : notReady,
       configuration: { index: configuration.id.index, ...configuration.configuration },
       damaged,
       snapshot: newest === null ? null : { ...newest.id, machine: newest.machine, bytes: newest.bytes },
@@ -209,6 +217,7 @@ export class ScribeLog implements HostedLog {
 
   halt(): void {
     this.#search.stop();
+    this.#stalls.stop();
     this.#timeSignal.stop();
     this.#blobs.halt();
     this.#driver.stop();
@@ -242,7 +251,7 @@ export class ScribeLog implements HostedLog {
           this.#blobs.logChanged();
         },
       },
-      want: (addresses) => this.#dial('scribes', addresses),
+      want: (configuration) => this.#dial('scribes', this.#stalls.addressesIn(configuration)),
       failed: (error) => this.#host.fail(error),
       repaired: (from, to) => logger.info({ from, to }, 'a damaged batch was repaired from another scribe'),
     });
@@ -337,6 +346,25 @@ export class ScribeLog implements HostedLog {
     });
   }
 
+  #makeStallWatch({ contacts = () => [] }: LogOptions): StallWatch {
+    const { scribeId, storageUuid } = this.#host.identity;
+    return new StallWatch({
+      access: this.#access,
+      alarms: this.#host.metrics.alarms,
+      own: () => ({ scribeId, storageUuid, address: this.#host.reachedAt }),
+      contacts,
+      hasCurrentCommit: () => {
+        const { commit, hardState, leader } = this.#driver.core;
+        return leader !== null && commit.term === hardState.term;
+      },
+      silentWorkers: () => {
+        const { membershipState: state, following } = this.#driver.core;
+        const why = this.#readiness.whyNot({ state, noSpace: false, isSettled: true }, following, systemClock.now());
+        return why === NO_LEADER_HEARD ? this.#links.workers.map(({ address }) => address) : [];
+      },
+    });
+  }
+
   // Retention and blobs.
 
   #makeLogStart(): LogStart {
@@ -355,7 +383,7 @@ export class ScribeLog implements HostedLog {
   #makeBlobStore({ maxLocalBytes }: LogOptions): BlobStore {
     const { identity, budget, metrics, logger } = this.#host;
     return new BlobStore({
-      ...factsOfLog(this.#driver, this.#store, identity.storageUuid),
+      ...factsOfLog(this.#driver, this.#store, identity.storageUuid, (newest) => this.#stalls.addressesIn(newest)),
       entries: this.#store,
       labels: this.#objects,
       alarms: metrics.alarms,

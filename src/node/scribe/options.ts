@@ -1,5 +1,5 @@
 /** The options of `ScribeNode.start`, and the rules that validate them. */
-import { BOOLEAN, integer, NUMBER, nested, optionsCheck, required, TEXT } from '../../base/options.ts';
+import { BOOLEAN, FUNCTION, integer, NUMBER, nested, optionsCheck, required, TEXT } from '../../base/options.ts';
 import { SERVER_RULES, type ServerOptions } from '../../net/rpc/server-options.ts';
 import { type JournalIdentity, WRITE_RULES, type WriteOptions } from '../../storage/journal-types.ts';
 
@@ -49,6 +49,11 @@ export interface ScribeNodeOptions extends ServerOptions {
    * @defaultValue half of the disk space that the log leaves free; a larger value has no effect
    */
   readonly maxLocalBytes?: number | undefined;
+  /**
+   * Returns addresses at which the other scribes may run if they have moved.
+   * @internal
+   */
+  readonly contacts?: (() => readonly string[]) | undefined;
 }
 
 export const checkScribeOptions = optionsCheck<ScribeNodeOptions>({
@@ -57,6 +62,7 @@ export const checkScribeOptions = optionsCheck<ScribeNodeOptions>({
   port: required(integer(0, 65_535)),
   identity: nested(optionsCheck<JournalIdentity>({ clusterId: TEXT, scribeId: TEXT, storageUuid: TEXT })),
   allowBuffered: BOOLEAN,
+  contacts: FUNCTION,
   writing: nested(optionsCheck<WriteOptions>(WRITE_RULES)),
   electionTimeoutMillis: NUMBER,
   maxLeaseMillis: NUMBER,

@@ -11,7 +11,7 @@ import type { Configuration } from '../../core/types.ts';
 import type { ScribeStatus } from '../../net/status/status.ts';
 import type { ScribeNode } from '../../node/scribe/node.ts';
 import type { WorkerNode } from '../../node/worker/node.ts';
-import { type Answer, clusterAmong, describe, type Peer, whyNotFirstLeader } from './forming.ts';
+import { type Answer, clusterAmong, describe, type Peer, whyFounderMissing, whyNotFirstLeader } from './forming.ts';
 import type { Peering } from './peering.ts';
 
 /** Returns whether the cluster has ever had a leader. Entry 1 is written by formatting, all later ones by leaders. */
@@ -55,14 +55,16 @@ export async function findCluster(
     const answers = await peering.ask();
     const clusterId = clusterAmong([...own.map(answerOf), ...answers]);
     if (typeof clusterId !== 'string') {
-      await peering.waiter.pause(clusterId.why);
+      await peering.waiter.pause(answers.length === 0 ? (peering.whyIncomplete ?? clusterId.why) : clusterId.why);
       continue;
     }
     const found = { clusterId, localHost: answers.find(({ kind }) => kind === 'formatted')?.localHost };
     const late = whyNotFirstLeader(answers);
-    if (late === null && whyNotBegin === undefined) return found;
+    if (late === null && whyNotBegin === undefined && peering.name === null) return found;
     const scribes = [...(await peering.statusesOf(answers, clusterId)), ...own.map((scribe) => scribe.status())];
-    const why = scribes.some(wasLed) ? null : (late ?? (await whyNotBegin?.()) ?? null);
+    const founders = scribes.find(({ configuration }) => configuration.index > 0)?.configuration.scribes ?? [];
+    const absent = peering.name === null ? null : whyFounderMissing(founders, scribes);
+    const why = scribes.some(wasLed) ? null : (late ?? absent ?? (await whyNotBegin?.()) ?? null);
     if (why === null) return found;
     await peering.waiter.pause(why);
   }

@@ -19,7 +19,9 @@
  * This file only decides the next step, and does no I/O. src/embed/by-peers.ts drives the other files of the folder:
  * - volume.ts carries out the steps on a scribe's directory.
  * - peers.ts, peering.ts, peer-query.ts and peer-waiter.ts assign names to the peers, query them and wait for them.
+ * - peer-name.ts follows a DNS name that stands for all peers.
  * - ownership.ts checks that a formatted directory is not a copy of another scribe's.
+ * - naming.ts finds a free id for a blank scribe, and lost-disks.ts notices that too few disks are left.
  * - joining.ts makes a blank scribe a voter of an existing cluster.
  * - discovery.ts and reach-cluster.ts let workers and operators find the cluster.
  * - earlier-clusters.ts handles an archive that an earlier cluster has left behind.
@@ -62,7 +64,12 @@ export type Answer = Peer &
         readonly bootstrapPromise: string | null;
         readonly ban?: FormingBan | undefined;
       }
-    | { readonly kind: 'formatted'; readonly clusterId: string }
+    | {
+        readonly kind: 'formatted';
+        readonly clusterId: string;
+        /** The disk and the own address of a scribe that has moved, and has no status yet (ownership.ts). */
+        readonly starting?: Pick<ScribeMember, 'storageUuid' | 'address'> | undefined;
+      }
   );
 
 export type Wait = { readonly kind: 'wait'; readonly why: string };
@@ -95,17 +102,34 @@ export const answerOf = (
   bootstrapPromise: bootstrapPromises.at(-1)?.clusterId ?? null,
 });
 
+/** What a blank scribe knows in addition if its peers come from a DNS name, whose answers may be partial or change. */
+interface Doubts {
+  /** Why the list of peers must not be used to form a cluster; null if it may. */
+  readonly whyNotForm: string | null;
+  /** The answers from addresses that the name had earlier. A scribe there may be forming a cluster with this one. */
+  readonly unlisted: readonly Answer[];
+}
+
 /**
  * Decides the next step of a blank scribe. `answers` has one answer per peer, including this scribe itself. All of them
  * must come from queries that were sent after the scribe's previous step.
  */
-export function nextStep({ bootstrapPromises }: Blank, answers: readonly Answer[]): Step {
-  if (answers.some(({ kind }) => kind === 'formatted')) {
-    const clusterId = clusterAmong(answers);
+export function nextStep(
+  { bootstrapPromises }: Blank,
+  answers: readonly Answer[],
+  { whyNotForm, unlisted }: Doubts = { whyNotForm: null, unlisted: [] },
+): Step {
+  const informed = [answers, unlisted].find((some) => some.some(({ kind }) => kind === 'formatted'));
+  if (informed !== undefined) {
+    const clusterId = clusterAmong(informed);
     if (typeof clusterId !== 'string') return clusterId;
     const cluster = bootstrapPromises.find((promised) => promised.clusterId === clusterId);
     return cluster === undefined ? { kind: 'join', clusterId } : { kind: 'found', cluster };
   }
+  const extra = unlisted.find(({ kind }) => kind === 'blank');
+  const doubt = whyNotForm ?? (extra && `${extra.address} is no longer listed, but still waits to form a cluster`);
+  if (doubt !== undefined)
+    return wait(`no cluster was found, and a new one is formed only by exactly the expected peers: ${doubt}`);
   const blanks = answers.filter((answer) => answer.kind === 'blank');
   if (blanks.length < answers.length || blanks.some(({ ban }) => ban !== undefined)) return wait(whyUnformed(answers));
   const cluster = clusterOf(blanks);
@@ -125,9 +149,9 @@ export function clusterAmong(answers: readonly Answer[]): string | Wait {
   const [first] = formatted;
   if (first === undefined) return wait(whyUnformed(answers));
   if (formatted.every(({ clusterId }) => clusterId === first.clusterId)) return first.clusterId;
-  const whose = formatted.map(({ scribeId, clusterId }) => `${scribeId}: ${clusterId}`).join(', ');
+  const whose = formatted.map(({ address, clusterId }) => `${address}: ${clusterId}`).join(', ');
   return wait(
-    `the peers belong to different clusters (${whose}); stop the peers that use the wrong directory, and restart them with an empty directory`,
+    `the peers belong to different clusters (${whose}); see which cluster has the data that you need, and stop the peers of the other cluster`,
   );
 }
 
@@ -141,6 +165,25 @@ export function whyNotFirstLeader(answers: readonly Answer[]): string | null {
   return late.length === 0
     ? null
     : `the new cluster starts once all scribes have joined it: ${late.map(describe).join('; ')}`;
+}
+
+/**
+ * Like `whyNotFirstLeader`, for peers from a DNS name. The name may have changed since the cluster was formed, so the
+ * listed peers need not be the founders. A founder that is missing may have promised to join another cluster as well,
+ * and may have done so. But a disk is formatted only once, so two clusters that share a founder never both get a leader.
+ *
+ * @param met The scribes of this cluster that have answered. A founder whose disk was lost is there by its address.
+ */
+export function whyFounderMissing(
+  founders: readonly ScribeMember[],
+  met: readonly Pick<ScribeMember, 'storageUuid' | 'address'>[],
+): string | null {
+  const missing = founders
+    .filter((founder) => met.every((one) => one.storageUuid !== founder.storageUuid && one.address !== founder.address))
+    .map(({ address }) => address);
+  if (founders.length > 0 && missing.length === 0) return null;
+  const who = founders.length === 0 ? 'none of them answers' : `no answer comes from ${missing.join(', ')}`;
+  return `the new cluster starts once all scribes that have formed it are running: ${who}`;
 }
 
 export const describe = (answer: Answer): string =>

@@ -12,6 +12,7 @@ import { rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
+import { membersOf } from '../../core/quorum.ts';
 import { signCode } from '../../net/tls/code-signature.ts';
 import { signatureOf, withSignature } from '../../node/machine/programs/stored-bundle.ts';
 import { replaceClusterFile } from '../operator/files/cluster-file.ts';
@@ -39,7 +40,7 @@ export function unlessFull(error: unknown): void {
  * learns the node's port, since that port may differ at each start.
  */
 export async function runWithoutSecret(
-  { names, others }: Peering,
+  { names, hasOthers }: Peering,
   { directory, own }: LocalVolume,
   { clusterId, scribeId, storageUuid }: Formatted,
 ): Promise<void> {
@@ -54,7 +55,7 @@ export async function runWithoutSecret(
   const scribes = [{ scribeId, storageUuid, address: own.address }];
   try {
     if (!existsSync(markIn(directory))) await replaceFile(markIn(directory), '');
-    if (others.length === 0)
+    if (!hasOthers)
       await replaceClusterFile(clusterFileIn(directory), {
         schema: 1,
         clusterId,
@@ -84,7 +85,7 @@ export async function takeFirstSecret(
   if (!existsSync(mark)) return;
   // If the cluster has other members, the bundles may have come from other scribes, and must not be signed. Remove the
   // marker, so that they also stay unsigned if this node later becomes the only member again.
-  if (formatted.members.length !== 1) return await removeFile(mark);
+  if (membersOf(formatted.configuration).length !== 1) return await removeFile(mark);
   const { credentials } = await peering.securityOf({
     clusterId: formatted.clusterId,
     role: 'worker',

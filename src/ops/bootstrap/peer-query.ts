@@ -144,9 +144,13 @@ const isHex = (value: unknown): value is string => typeof value === 'string' && 
 function parseAnswer(peer: Peer, text: string): Answer {
   const unreadable = { ...peer, kind: 'silent', why: 'this version cannot read its answer' } as const;
   try {
-    const { schema, kind, address, clusterId, storageUuid, sinceMillis, pledge, ban, refusal } = JSON.parse(text);
+    const { schema, kind, address, clusterId, storageUuid, sinceMillis, pledge, ban, refusal, starting } =
+      JSON.parse(text);
     if (typeof refusal === 'string') return { ...unreadable, why: `it has refused this caller: ${shown(refusal)}` };
-    if (schema === SCHEMA && kind === 'formatted' && isHex(clusterId)) return { ...peer, kind, clusterId };
+    if (schema === SCHEMA && kind === 'formatted' && isHex(clusterId)) {
+      const hasDisk = isHex(starting?.storageUuid) && typeof starting.address === 'string';
+      return { ...peer, kind, clusterId, ...(hasDisk && { starting }) };
+    }
     if (address !== peer.address) return { ...peer, kind: 'silent', why: `the scribe there calls itself ${address}` };
     const isTime = Number.isSafeInteger(sinceMillis) && sinceMillis >= 0;
     const isSound = schema === SCHEMA && isHex(storageUuid) && isTime && (pledge === null || isHex(pledge));

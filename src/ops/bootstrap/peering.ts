@@ -3,20 +3,34 @@
  * its peers, and a shared secret or certificates from an authority. `Peering` queries the peers with those.
  */
 import { type Logger, silentLogger } from '../../base/log.ts';
-import { askEach, scribesAmong } from '../../net/rpc/status-queries.ts';
+import { Peers } from '../../net/rpc/peers.ts';
+import { scribesAmong } from '../../net/rpc/status-queries.ts';
 import type { Security } from '../../net/security.ts';
 import type { ScribeStatus } from '../../net/status/status.ts';
 import type { CertifiedName } from '../../net/tls/certified-name.ts';
 import type { Secret } from '../../net/tls/secret.ts';
-import type { Peer } from './forming.ts';
+import type { MetScribe } from '../operator/control/members.ts';
+import type { Answer, Peer } from './forming.ts';
 import type { IssuedCertificates } from './issued-certificates.ts';
+import type { PeerName } from './peer-name.ts';
 import { ask, NO_CLUSTER, type ReceivedAnswer } from './peer-query.ts';
 import { PeerWaiter } from './peer-waiter.ts';
-import type { OptionNames } from './peers.ts';
+import { type OptionNames, peerAt } from './peers.ts';
+
+/** Who answers at an address. */
+interface Identified {
+  readonly answer: Answer;
+  /** The disk at this address; null if it is unknown, or does not belong to the cluster in question. */
+  readonly storageUuid: string | null;
+  /** Absent unless the scribe runs and has given its status. */
+  readonly met?: MetScribe;
+}
 
 interface PeeringOptions {
   /** The scribes in the list of peers, except this server's own scribe. */
   readonly others: readonly Peer[];
+  /** The DNS name that stands for all peers, in place of `others`; null for a fixed list. */
+  readonly name: PeerName | null;
   /** At most one of `secret` and `certificates` is set. Without both, TLS is off. */
   readonly secret: Secret | null;
   readonly certificates?: IssuedCertificates | undefined;
@@ -28,7 +42,10 @@ interface PeeringOptions {
 }
 
 export class Peering {
-  readonly others: readonly Peer[];
+  readonly name: PeerName | null;
+  /** The address of this server's own scribe among the addresses of `name`. Set it as soon as it is known. */
+  ownAddress: string | undefined;
+  readonly #others: readonly Peer[];
   readonly secret: Secret | null;
   readonly certificates: IssuedCertificates | undefined;
   readonly #insecure: boolean;
@@ -37,14 +54,30 @@ export class Peering {
   readonly waiter: PeerWaiter;
   readonly #callers = new Map<string, Promise<Security>>();
 
-  constructor({ others, secret, certificates, insecure = false, names, log, signal }: PeeringOptions) {
-    this.others = others;
+  constructor({ others, name, secret, certificates, insecure = false, names, log, signal }: PeeringOptions) {
+    this.name = name;
+    this.#others = others;
     this.secret = secret;
     this.certificates = certificates;
     this.#insecure = insecure;
     this.names = names;
     this.log = log;
     this.waiter = new PeerWaiter(log, signal);
+  }
+
+  /** The listed scribes, except this server's own scribe. With a DNS name they change, so do not keep the result. */
+  get others(): readonly Peer[] {
+    return this.name?.addresses.filter((address) => address !== this.ownAddress).map(peerAt) ?? this.#others;
+  }
+
+  /** Whether the options name other scribes, even if DNS gives none at the moment. */
+  get hasOthers(): boolean {
+    return this.name !== null || this.#others.length > 0;
+  }
+
+  /** Says why `others` may lack a peer; null if the list is complete. */
+  get whyIncomplete(): string | null {
+    return this.name?.whyIncomplete ?? null;
   }
 
   get usesTls(): boolean {
@@ -64,31 +97,59 @@ export class Peering {
     return caller;
   }
 
+  /** Asks one peer whether it is blank or belongs to a cluster (peer-query.ts). */
+  async askOne(peer: Peer, callerClusterId = NO_CLUSTER): Promise<ReceivedAnswer> {
+    return await ask(peer, await this.callerIn(callerClusterId), this.waiter.signal);
+  }
+
   /**
-   * Asks `peers`, in parallel, whether they are blank or belong to a cluster (peer-query.ts).
+   * Asks `peers` in parallel, as a step of a wait for them.
    *
-   * A peer may answer with another scribe id than expected, because a scribe that has moved keeps its old id. Such an
-   * answer is accepted, unless the id is that of another listed peer. In that case the address has led to the wrong
-   * server, and the queried peer counts as silent.
+   * A peer may answer with any scribe id, because a scribe that has moved keeps its id. But one scribe must not count
+   * twice. If several addresses lead to the same scribe, all but the first of them count as silent.
    */
-  ask(peers = this.others): Promise<ReceivedAnswer[]> {
+  async ask(peers = this.others): Promise<ReceivedAnswer[]> {
+    if (peers.length > 0) this.waiter.begin();
+    const answers = await Promise.all(peers.map((peer) => this.askOne(peer)));
+    return answers.map((answer, at) => {
+      if (answer.kind !== 'formatted') return answer;
+      const { scribeId, clusterId } = answer;
+      const first = answers.find(
+        (other) => other.kind === 'formatted' && other.clusterId === clusterId && other.scribeId === scribeId,
+      )!;
+      const why = `scribe ${scribeId} is there, which also answers at ${first.address}`;
+      return first === answer ? answer : { ...peers[at]!, kind: 'silent', why };
+    });
+  }
+
+  /** Finds out in parallel which disk of the cluster `clusterId` answers at the address of each of `peers`. */
+  identify(peers: readonly Peer[], clusterId: string): Promise<Identified[]> {
     return Promise.all(
-      peers.map(async (peer) => {
-        this.waiter.begin();
-        const answer = await ask(peer, await this.callerIn(NO_CLUSTER), this.waiter.signal);
-        const { scribeId } = answer;
-        const isAnother = scribeId !== peer.scribeId && this.others.some((other) => other.scribeId === scribeId);
-        return isAnother ? { ...peer, kind: 'silent', why: `scribe ${scribeId} is there` } : answer;
+      peers.map(async (peer): Promise<Identified> => {
+        const answer = await this.askOne(peer);
+        if (answer.kind !== 'formatted' || answer.clusterId !== clusterId) return { answer, storageUuid: null };
+        const [met] = answer.starting === undefined ? await this.statusesAt([peer], clusterId) : [];
+        if (met !== undefined) return { answer, storageUuid: met.status.storageUuid, met };
+        // A scribe that has no status yet names its disk to a caller with a certificate of its own cluster.
+        const again = answer.starting === undefined ? await this.askOne(peer, clusterId) : answer;
+        const starting = again.kind === 'formatted' && again.clusterId === clusterId ? again.starting : undefined;
+        return { answer: { ...answer, starting }, storageUuid: starting?.storageUuid ?? null };
       }),
     );
+  }
+
+  /** Returns the running scribes of the cluster `clusterId` among `peers`. Returns early if the server is stopped. */
+  async statusesAt(peers: readonly Peer[], clusterId: string): Promise<MetScribe[]> {
+    const access = { clusterId, security: await this.callerIn(clusterId) };
+    if (this.waiter.signal.aborted) return [];
+    const links = new Peers(access, this.waiter.signal);
+    const asked = links.at(peers.map(({ address }) => address)).map((link) => link.status());
+    return scribesAmong(await Promise.all(asked).finally(links.close));
   }
 
   /** Fetches the full status of each peer that belongs to the cluster `clusterId` according to `answers`. */
   async statusesOf(answers: readonly ReceivedAnswer[], clusterId: string): Promise<ScribeStatus[]> {
     const inside = answers.filter((answer) => answer.kind === 'formatted' && answer.clusterId === clusterId);
-    if (inside.length === 0) return [];
-    const addresses = inside.map(({ address }) => address);
-    const asked = await askEach(addresses, { clusterId, security: await this.callerIn(clusterId) });
-    return scribesAmong(asked).map(({ status }) => status);
+    return (await this.statusesAt(inside, clusterId)).map(({ status }) => status);
   }
 }

@@ -11,7 +11,10 @@ import type { Peer } from './forming.ts';
 
 /** How the user spells each option, for error messages: for example `--peers` on the command line, `peers` in code. */
 export type OptionNames = Readonly<
-  Record<'directory' | 'address' | 'listen' | 'peers' | 'secret' | 'tls' | 'insecure' | 'startEmptyBeside', string>
+  Record<
+    'directory' | 'address' | 'listen' | 'peers' | 'peerCount' | 'secret' | 'tls' | 'insecure' | 'startEmptyBeside',
+    string
+  >
 >;
 
 const firstLabel = (host: string): string => host.replace(/\..*/, '');
@@ -49,6 +52,9 @@ export function peersAt(addresses: readonly string[], option = 'peers'): readonl
     return { scribeId, address };
   });
 }
+
+/** Returns the peer at an address whose host is an IP address. Its id does not depend on the other peers. */
+export const peerAt = (address: string): Peer => ({ scribeId: longId(address), address });
 
 /** Throws BAD_OPTION if other servers could not connect to `address`, as with the host `0.0.0.0` or the port 0. */
 export function checkReachable(address: string, option: string): void {

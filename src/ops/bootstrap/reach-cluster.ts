@@ -3,9 +3,12 @@
 import { systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { silentLogger } from '../../base/log.ts';
+import { MAX_SCRIBES } from '../../core/limits.ts';
+import { expandNames } from '../../net/name-lookup.ts';
+import { askEach, refusalAmong, scribesAmong } from '../../net/rpc/status-queries.ts';
 import type { Access } from '../../net/security.ts';
 import { Secret } from '../../net/tls/secret.ts';
-import { newestConfiguration } from '../operator/control/members.ts';
+import { newestAmong } from '../operator/control/members.ts';
 import type { ClusterFile } from '../operator/files/cluster-file.ts';
 import { clusterAmong, describe } from './forming.ts';
 import { ask, NO_CLUSTER } from './peer-query.ts';
@@ -21,14 +24,20 @@ export async function askForCluster(peers: readonly string[], secretFile: string
   const securityIn = (clusterId: string) =>
     secret.securityOf({ clusterId, role: 'admin', id: 'operator' }, [], silentLogger);
   const asking = await securityIn(NO_CLUSTER);
-  const answers = await Promise.all(peersAt(peers, '--peers').map((peer) => ask(peer, asking)));
+  const addresses = (await expandNames(peers)).slice(0, MAX_SCRIBES);
+  const answers = await Promise.all(peersAt(addresses, '--peers').map((peer) => ask(peer, asking)));
   if (answers.every(({ kind }) => kind === 'silent'))
     throw new ScriptoriumError('UNREACHABLE', answers.map(describe).join('; '));
   const clusterId = clusterAmong(answers);
   if (typeof clusterId !== 'string') throw new ScriptoriumError('UNREACHABLE', clusterId.why);
   const access: Access = { clusterId, security: await securityIn(clusterId) };
-  const { scribes = [] } = (await newestConfiguration(peers, access)) ?? {};
-  if (scribes.length === 0) throw new ScriptoriumError('UNREACHABLE', 'no reachable scribe has the member list');
+  const asked = await askEach(addresses, access);
+  const met = scribesAmong(asked);
+  if (met.length === 0) throw refusalAmong(asked) ?? new ScriptoriumError('UNREACHABLE', 'no scribe gives its status');
+  // Scribes on new disks know no members. They are listed instead, so that `check` can ask them why they wait.
+  const members = newestAmong(met)?.scribes ?? [];
+  const waiting = met.map(({ address, status: { scribeId, storageUuid } }) => ({ scribeId, storageUuid, address }));
+  const scribes = members.length > 0 ? members : waiting;
   const file: ClusterFile = { schema: 1, clusterId, createdMillis: systemClock.wallMillis(), scribes, contacts: peers };
   return { secret, file, access };
 }

@@ -12,10 +12,10 @@ import { dirname, join } from 'node:path';
 import { systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { randomHex } from '../../base/random.ts';
-import { membersOf } from '../../core/quorum.ts';
-import type { Index, ScribeMember } from '../../core/types.ts';
+import type { Index } from '../../core/types.ts';
 import type { Security } from '../../net/security.ts';
 import type { PortShare } from '../../net/shared-port.ts';
+import type { IndexedConfiguration } from '../../net/status/status.ts';
 import { type CertifiedName, isRealm } from '../../net/tls/certified-name.ts';
 import { foreignClusterIn } from '../../net/tls/explain.ts';
 import { JournalStore } from '../../node/scribe/log-store.ts';
@@ -29,8 +29,10 @@ import { formatNonVoter, formatScribe } from '../operator/files/cluster-file.ts'
 import { makeDirectory, removeFile, replaceFile } from '../operator/files/directories.ts';
 import { OfflineJournal } from '../operator/offline/offline-journal.ts';
 import { answerOf, type Blank, type FormingBan, nextStep, type Peer } from './forming.ts';
+import { nameFor } from './naming.ts';
 import { answerPeers } from './peer-query.ts';
 import type { Peering } from './peering.ts';
+import { peerAt } from './peers.ts';
 
 const SCHEMA = 1;
 /**
@@ -57,17 +59,20 @@ export interface LocalVolume extends Volume {
 
 /** What a formatted directory holds. */
 export interface Formatted extends JournalIdentity {
-  /** The members in the newest configuration on this disk; empty if no configuration can be read. */
-  readonly members: readonly ScribeMember[];
+  /** The newest configuration on this disk. It has no members and the index 0 if no configuration can be read. */
+  readonly configuration: IndexedConfiguration;
   readonly lastIndex: Index;
 }
 
-/** Returns the error for a directory that belongs to another scribe. `why` continues a sentence about the directory. */
-export const notOwn = ({ names }: Peering, { directory }: LocalVolume, why: string): ScriptoriumError =>
-  new ScriptoriumError(
-    'WRONG_IDENTITY',
-    `${names.directory}: ${directory} ${why}; give this node its own directory, or an empty one, which the other nodes will fill`,
-  );
+/**
+ * Returns the error for a directory that belongs to another scribe. `why` continues a sentence about the directory.
+ * `isSpare` must be true only if a quorum was seen to have all data without this directory.
+ */
+export function notOwn({ names }: Peering, { directory }: LocalVolume, why: string, isSpare = false): ScriptoriumError {
+  const otherwise = isSpare ? 'or an empty one, which the other nodes will fill' : 'and delete nothing meanwhile';
+  const message = `${names.directory}: ${directory} ${why}; give this node its own directory, ${otherwise}`;
+  return new ScriptoriumError('WRONG_IDENTITY', message);
+}
 
 /**
  * Returns the path of the file with the bootstrap's state. The file is in the folder `tls`, because a directory must be
@@ -76,7 +81,7 @@ export const notOwn = ({ names }: Peering, { directory }: LocalVolume, why: stri
 const recordIn = (directory: string): string => join(directory, 'tls', 'forming.json');
 
 /**
- * Returns the identity and members of the journal in the directory, or null if the directory is blank.
+ * Returns the identity and configuration of the journal in the directory, or null if the directory is blank.
  *
  * If there is a journal, this deletes `forming.json` before the scribe starts. If that file stayed and only the journal
  * were lost later, the scribe would format again under its old uuid, having forgotten its votes (R26).
@@ -93,8 +98,10 @@ export async function readVolume({ directory, allowBuffered }: Volume): Promise<
     if (existsSync(dirname(recordIn(directory)))) await removeFile(recordIn(directory));
     const { configurations, logStart, tail } = await new JournalStore(offline.journal, CLUSTER_SUBLOG).recover(null);
     const newest = configurations.at(-1) ?? (await offline.objects()).atStart(logStart.index)?.configuration;
-    const members = newest?.configuration ? membersOf(newest.configuration) : [];
-    return { ...offline.journal.identity, members, lastIndex: tail.index };
+    const configuration = newest?.configuration
+      ? { ...newest.configuration, index: newest.id.index }
+      : { scribes: [], index: 0 };
+    return { ...offline.journal.identity, configuration, lastIndex: tail.index };
   } finally {
     await offline.journal.close();
   }
@@ -131,7 +138,9 @@ export async function form(
   try {
     while (mayBeMissed && systemClock.now() < call.at + QUIET_MILLIS) await waiter.pause(call.why);
     for (;;) {
-      const step = nextStep(blank, [answerOf(own, blank, ban), ...(await peering.ask())]);
+      const whyNotForm = peering.name?.whyNotExact ?? null;
+      const [listed, unlisted] = await Promise.all([peering.ask(), peering.ask(formerPeers(peering, own, blank))]);
+      const step = nextStep(blank, [answerOf(own, blank, ban), ...listed], { whyNotForm, unlisted });
       waiter.signal.throwIfAborted();
       if (step.kind === 'wait') await waiter.pause(step.why);
       else if (step.kind === 'promise')
@@ -140,13 +149,22 @@ export async function form(
         await formatScribe(step.cluster, own.scribeId, directory, format);
         return log.info({ clusterId: step.cluster.clusterId }, 'formatted as one of the first scribes of a cluster');
       } else {
-        await formatNonVoter(step, own.scribeId, directory, format);
+        const scribeId = certified?.id ?? (await nameFor(peering, own, step.clusterId));
+        await formatNonVoter(step, scribeId, directory, format);
         return log.warn({ clusterId: step.clusterId }, 'the directory was blank; this scribe joins without a vote');
       }
     }
   } finally {
     await port.close();
   }
+}
+
+/** Returns the peers that the DNS name of the peers had earlier, and has no longer. None for a fixed list of peers. */
+function formerPeers({ name }: Peering, own: Peer, { bootstrapPromises }: Blank): readonly Peer[] {
+  if (name === null) return [];
+  const promised = bootstrapPromises.flatMap(({ scribes }) => scribes.map(({ address }) => address));
+  const known = [...new Set([...name.former, ...promised])];
+  return known.filter((address) => address !== own.address && !name.addresses.includes(address)).map(peerAt);
 }
 
 function banOf({ neverForm }: Volume, certified: CertifiedName | undefined): FormingBan | undefined {
@@ -165,8 +183,11 @@ async function recall(peering: Peering, localVolume: LocalVolume): Promise<Blank
   const path = recordIn(localVolume.directory);
   const record = existsSync(path) ? await readRecord(path) : null;
   if (record?.address === localVolume.own.address) return record;
-  if (peering.others.some(({ address }) => address === record?.address))
-    throw notOwn(peering, localVolume, `belongs to the peer at ${record?.address}`);
+  // The directory may have moved here, or a peer may be using the same directory right now.
+  const former = peering.others.find(({ address }) => address === record?.address);
+  const answer = former === undefined ? null : await peering.askOne(former);
+  if (answer?.kind === 'blank' && answer.storageUuid === record?.storageUuid)
+    throw notOwn(peering, localVolume, `belongs to the peer at ${answer.address}`);
   return { storageUuid: randomHex(16), sinceMillis: systemClock.wallMillis(), bootstrapPromises: [] };
 }
 

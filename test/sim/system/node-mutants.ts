@@ -35,7 +35,7 @@ export const NODE_MUTANTS: readonly SystemMutant[] = [
     scenario: 'grownNode',
     caughtBy: 'copy-votes',
     seed: 1,
-    patches: patch('ownership', 'if (hasMoved)', 'if (false)'),
+    patches: patch('ownership', 'if (!isHome &&', 'if (false &&'),
   },
   {
     name: 'a copy from before the cluster has grown is its only voter',
@@ -45,6 +45,27 @@ export const NODE_MUTANTS: readonly SystemMutant[] = [
     patches: patch('ownership', 'commitIndex > lastIndex', 'false'),
   },
   {
+    name: 'a scribe at its old address does not look for a copy of itself',
+    scenario: 'movedNodes',
+    caughtBy: 'copy-votes',
+    seed: 1,
+    patches: patch('ownership', 'status.storageUuid === formatted.storageUuid', 'false'),
+  },
+  {
+    name: 'a scribe that is behind looks for the others only at their old addresses',
+    scenario: 'movedNodes',
+    caughtBy: 'no-progress-after-faults',
+    seed: 1,
+    patches: [{ file: 'node/scribe/stall-watch.js', find: '[...this.#met, own]', replace: '[]' }],
+  },
+  {
+    name: 'a fenced scribe does not find out',
+    scenario: 'movedNodes',
+    caughtBy: 'mistake-unnoticed',
+    seed: 1,
+    patches: [{ file: 'node/scribe/stall-watch.js', find: '&& scribe.isFenced', replace: '&& false' }],
+  },
+  {
     name: 'a joining scribe is not told that the only voter has moved',
     scenario: 'grownNode',
     caughtBy: 'no-progress-after-faults',
@@ -52,10 +73,10 @@ export const NODE_MUTANTS: readonly SystemMutant[] = [
     patches: [{ file: 'core/worker/followers.js', find: 'if (hasMoved)', replace: 'if (false)' }],
   },
   {
-    name: 'a newcomer takes the place of the peer that has left its address',
+    name: 'a newcomer takes the id of the peer that has left its address',
     scenario: 'mislistedNode',
-    caughtBy: 'mistake-unnoticed',
+    caughtBy: 'no-progress-after-faults',
     seed: 1,
-    patches: patch('joining', 'moved !== undefined', 'false'),
+    patches: patch('naming', 'if (isIdFree(', 'if (true || isIdFree('),
   },
 ];

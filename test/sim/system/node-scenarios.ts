@@ -167,9 +167,66 @@ export async function mislistedNode(world: World): Promise<void> {
   demand(await world.until(5000, () => hasReturned), PROGRESS, () => 'its start waits for a deploy without a quorum');
 
   for (const node of [a, b, c]) restart(node, a, b, c);
-  const waits = () => cluster.serversOf(c)?.whyNotReady()?.includes('belongs to the peer') === true;
-  demand(await world.until(30_000, waits), 'mistake-unnoticed', () => `${cluster.serversOf(c)?.whyNotReady()}`);
-  cluster.kill(c);
+  // Node `c` joins under another id, because `a` has the id that belongs to the address of `c`.
+  await cluster.complete();
   await workload.demandWrites(5, PROGRESS);
+  await workload.check();
+}
+
+/** Nodes keep their disks while they exchange their addresses or take new ones, also while another node is down. */
+export async function movedNodes(world: World): Promise<void> {
+  const { cluster, workload, a, b, c } = begin(world);
+  const demandAddresses = async (): Promise<void> => {
+    await cluster.complete();
+    const isRecorded = (node: Worker): boolean => {
+      const { configuration, storageUuid } = cluster.serversOf(node)!.scribe!.status();
+      return configuration.scribes.some((one) => one.storageUuid === storageUuid && one.address === addressOf(node));
+    };
+    demand(await world.until(30_000, () => [a, b, c].every(isRecorded)), PROGRESS, () => 'an old address is left');
+  };
+  /** Kills all nodes, and gives them these ports. */
+  const move = (...ports: number[]): void => {
+    for (const [at, node] of [a, b, c].entries()) cluster.kill(Object.assign(node, { port: ports[at]! }));
+  };
+  await cluster.complete();
+  workload.write();
+  await workload.demandWrites(5, PROGRESS);
+  move(
+    ...world.random.pick([
+      [b.port, a.port, c.port],
+      [b.port, c.port, a.port],
+    ]),
+  );
+  await demandAddresses();
+
+  // The only quorum needs `c`, which must copy the log from `a` before the leader can record where `a` is now.
+  cluster.kill(c);
+  await workload.demandWrites(150, PROGRESS);
+  move(c.port, 7302, world.random.pick([7303, b.port]));
+  for (const node of [a, c]) cluster.startWorker(node);
+  await workload.demandWrites(5, PROGRESS);
+  await demandAddresses();
+
+  // A disk goes back in time. The leader fences its scribe, and the node says so.
+  const fenced = [a, b].find((node) => cluster.serversOf(node)!.worker!.status().role !== 'leader')!;
+  const old = cluster.copyOf(fenced);
+  await workload.demandWrites(20, PROGRESS);
+  cluster.wipe(fenced, old);
+  cluster.startWorker(fenced);
+  const saysFenced = (): boolean =>
+    cluster.serversOf(fenced)?.whyNotReady()?.startsWith('the leader has fenced') === true &&
+    cluster.serversOf(fenced)!.scribe!.summary.alarms.some(({ code }) => code === 'fenced-scribe');
+  demand(await world.until(30_000, saysFenced), 'mistake-unnoticed', () => 'the fenced scribe does not say so');
+  cluster.wipe(fenced);
+  await cluster.complete();
+
+  // A copy passes for a move while the original is down. The original is then the second to start.
+  await workload.demandWrites(5, PROGRESS);
+  cluster.kill(a);
+  cluster.wipe(b, cluster.copyOf(a));
+  cluster.startWorker(b);
+  await workload.demandWrites(5, PROGRESS);
+  cluster.startWorker(a);
+  await cluster.demandFailure([a], 'WRONG_IDENTITY', 'copy-votes');
   await workload.check();
 }

@@ -24,7 +24,7 @@ import {
   outOfLineValues,
   scatteredOutOfLineValues,
 } from './log-scenarios.ts';
-import { grownNode, mislistedNode, stalledExchange, wipedNode } from './node-scenarios.ts';
+import { grownNode, mislistedNode, movedNodes, stalledExchange, wipedNode } from './node-scenarios.ts';
 import { coldExport, survivorAhead, survivorBehind } from './recovery-scenarios.ts';
 import {
   divergedReplay,
@@ -572,6 +572,7 @@ export const SCENARIOS = {
   wipedNode,
   stalledExchange,
   grownNode,
+  movedNodes,
   mislistedNode,
   fleetLife,
   everyFleetAct,

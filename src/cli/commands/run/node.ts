@@ -5,7 +5,7 @@ import { startByPeers } from '../../by-peers.ts';
 import { defineCommand } from '../../command.ts';
 import { createLogger } from '../../logger.ts';
 import { address, addresses, badOption, directoryPath, filePath } from '../../options/options.ts';
-import { peerOptions } from '../../options/peer-options.ts';
+import { peerCount, peerOptions } from '../../options/peer-options.ts';
 import { scribeRole, storageOptions } from './scribe.ts';
 import { runWorker, workerOptions } from './worker.ts';
 
@@ -30,6 +30,7 @@ export const node = defineCommand({
     peers: addresses({
       description: 'Addresses of all nodes; listing this node is optional. Omit the option for a single-node cluster.',
     }),
+    peerCount,
     secretFile: filePath({
       description: 'File with the secret from which all certificates are made. A single node on loopback needs none.',
     }),

@@ -32,7 +32,7 @@ import {
   integer,
   type Settings,
 } from '../../options/options.ts';
-import { peerOptions, peersIn } from '../../options/peer-options.ts';
+import { peerCount, peerOptions, peersIn } from '../../options/peer-options.ts';
 import { electionTimeoutMillis, lease, securityOf, securityOptions, zone } from '../../options/server-options.ts';
 import {
   admin,
@@ -118,6 +118,7 @@ const options = {
   admin,
   zone,
   ...peerOptions,
+  peerCount,
   ...securityOptions,
   reservedDescriptors,
   transport,
@@ -246,6 +247,8 @@ export const scribe = defineCommand({
     const { dir, admin } = settings;
     if (dir === undefined) throw badOption('--dir is needed');
     const log = createLogger('scribe', settings.logLevel);
+    if (settings.peerCount !== undefined && settings.peers.length === 0)
+      throw badOption('--peer-count requires --peers');
     const peers = peersIn(settings, ['join', 'id', 'tls', 'insecure']);
     const running = await (peers === null ? byFiles : byPeers)(settings, dir, log);
     if (running === null) return EXIT.done;

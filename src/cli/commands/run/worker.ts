@@ -43,7 +43,7 @@ import {
   jsonText,
   type Settings,
 } from '../../options/options.ts';
-import { peerOptions, peersIn } from '../../options/peer-options.ts';
+import { peerCount, peerOptions, peersIn } from '../../options/peer-options.ts';
 import {
   electionTimeoutMillis,
   heartbeatMillis,
@@ -144,6 +144,7 @@ const options = {
   }),
   advertise,
   ...peerOptions,
+  peerCount,
   ...securityOptions,
   ...workerOptions,
 };
@@ -245,6 +246,8 @@ export const worker = defineCommand({
   options,
   isServer: true,
   async run(settings) {
+    if (settings.peerCount !== undefined && settings.peers.length === 0)
+      throw badOption('--peer-count requires --peers');
     const peers = peersIn(settings, ['cluster', 'clusterId', 'scribes', 'tls', 'insecure']);
     if (peers === null && settings.startEmptyBeside.length > 0)
       throw badOption('--start-empty-beside requires --peers');

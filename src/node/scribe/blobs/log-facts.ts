@@ -4,16 +4,24 @@
  * function that reads the current value.
  */
 
-import { membersOf, peerAddressesOf } from '../../../core/quorum.ts';
-import type { EntryId, StorageUuid } from '../../../core/types.ts';
+import { membersOf } from '../../../core/quorum.ts';
+import type { Configuration, EntryId, StorageUuid } from '../../../core/types.ts';
 import { storageOf } from '../../../net/rpc/objects.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { ScribeDriver } from '../driver.ts';
 import { type JournalStore, reaches } from '../log-store.ts';
 import type { BlobStoreOptions } from './store.ts';
 
-/** Returns the facts; see `BlobStoreOptions` for the meaning of each. `own` is the storage uuid of this scribe. */
-export function factsOfLog(driver: ScribeDriver, store: JournalStore, own: StorageUuid) {
+/**
+ * Returns the facts; see `BlobStoreOptions` for the meaning of each. `own` is the storage uuid of this scribe, and
+ * `addressesIn` returns the addresses at which the other members of a configuration answer.
+ */
+export function factsOfLog(
+  driver: ScribeDriver,
+  store: JournalStore,
+  own: StorageUuid,
+  addressesIn: (configuration: Configuration) => readonly string[],
+) {
   /** The newest configuration that this scribe knows of. It may not be in this scribe's log yet. */
   const newest = () => driver.core.peers.configuration;
   return {
@@ -31,7 +39,7 @@ export function factsOfLog(driver: ScribeDriver, store: JournalStore, own: Stora
     coldThrough: () => newest().coldThrough ?? 0,
     loggedColdThrough: () => driver.core.configuration.configuration.coldThrough ?? 0,
     hasTiering: () => newest().archive?.tiering === true,
-    peers: () => (driver.core.mayStore ? peerAddressesOf(newest(), own) : null),
+    peers: () => (driver.core.mayStore ? addressesIn(newest()) : null),
     enough: () => {
       const others = membersOf(newest()).filter((member) => member.storageUuid !== own);
       return Math.max(1, others.length - storageOf(newest()).quorum + 1);

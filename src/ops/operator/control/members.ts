@@ -83,10 +83,12 @@ export async function findLeader(contacts: Contacts, timeoutMillis = TIMEOUT_MIL
 }
 
 function nobodyLeads(asked: readonly Asked[]): ScriptoriumError {
+  const hasWorker = asked.some(({ status }) => status !== null && (!isScribe(status) || status.workers?.length > 0));
+  const remedy = hasWorker ? ', although workers run:' : ': start a worker, and';
   return asked.some(({ status }) => status !== null)
     ? new ScriptoriumError(
         'NO_LEADER',
-        'no worker leads: start a worker, and check that a vote quorum (by default a majority) of scribes is running',
+        `no worker leads${remedy} check that a vote quorum (by default a majority) of scribes is running`,
       )
     : (refusalAmong(asked) ??
         new ScriptoriumError(

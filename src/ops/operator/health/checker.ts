@@ -8,9 +8,11 @@
  * status texts of services. Each other file has the rules for one topic.
  */
 import { type Alarm, CLUSTER } from '../../../base/alarms/alarms.ts';
+import { FENCED_SCRIBE } from '../../../base/alarms/kinds.ts';
 import { isScribe } from '../../../net/rpc/status-queries.ts';
 import { alarmsOf } from '../../../net/status/service-checks.ts';
 import type { Health } from '../../../net/status/services.ts';
+import { isFenced } from '../monitor/cluster-status.ts';
 import { checkDisks } from './disks.ts';
 import { about, type ClusterFacts, leaderIn, serversIn } from './facts.ts';
 import { checkHosts } from './hosts.ts';
@@ -32,6 +34,8 @@ function raisedByServers(facts: ClusterFacts): readonly Alarm[] {
   return serversIn(facts).flatMap((server) => {
     const isFormerLeader = !isScribe(server) && server.role === 'leader' && server !== leader;
     return alarmsOf(server).flatMap((alarm) => {
+      // `checkScribes` has already reported a fence that the leader's status shows.
+      if (alarm.code === FENCED_SCRIBE.code && isScribe(server) && isFenced(server, leader)) return [];
       if (alarm.subject !== CLUSTER) return { ...alarm, ...about(server) };
       return isFormerLeader ? [] : alarm;
     });

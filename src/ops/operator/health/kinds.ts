@@ -5,6 +5,7 @@
  * and services can define further kinds.
  */
 import type { Alarm, AlarmKind } from '../../../base/alarms/alarms.ts';
+import { FENCED_SCRIBE } from '../../../base/alarms/kinds.ts';
 
 export const DERIVED_ALARMS = {
   'no-quorum': {
@@ -47,11 +48,7 @@ export const DERIVED_ALARMS = {
     costs: 'the scribe counts for no quorum',
     remedy: 'see the log output of the scribe, and docs/operating/server-failure.md',
   },
-  'fenced-scribe': {
-    severity: 'bad',
-    costs: 'this leader does not count the scribe; the next leader would, and acknowledged writes could be lost',
-    remedy: 'give the scribe a new disk with `members replace`, before another worker leads',
-  },
+  'fenced-scribe': FENCED_SCRIBE,
   'damaged-log': {
     severity: 'bad',
     costs: 'the damaged entries are on fewer disks than they should be',

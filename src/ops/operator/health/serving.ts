@@ -4,9 +4,11 @@
  */
 
 import { type Alarm, CLUSTER } from '../../../base/alarms/alarms.ts';
+import { LOST_QUORUM } from '../../../base/alarms/kinds.ts';
 import { formatBytes, formatShare, formatSpan } from '../../../base/format.ts';
 import type { MemoryUse } from '../../../core/types.ts';
 import { isFull } from '../../../net/status/memory-full.ts';
+import { alarmsOf } from '../../../net/status/service-checks.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import { canStore } from '../monitor/cluster-status.ts';
 import { about, type ClusterFacts, codeOf, leaderIn, scribesIn } from './facts.ts';
@@ -61,6 +63,9 @@ function checkStandby({ cluster: { workers, unreachableWorkers } }: ClusterFacts
 export function checkServing(facts: ClusterFacts): readonly Alarm[] {
   const { workers, scribes, quorum } = facts.cluster;
   const leader = leaderIn(facts);
+  // If the disks of a quorum are lost, the remedies of `no-quorum` and `no-leader` would not help.
+  const isLost = scribesIn(facts).some((scribe) => alarmsOf(scribe).some(({ code }) => code === LOST_QUORUM.code));
+  if (isLost && !quorum) return [];
   const found: Alarm[] = [];
   if (!quorum) {
     const sound = scribesIn(facts).filter((scribe) => canStore(scribe, leader)).length;

@@ -9,8 +9,8 @@
  */
 import { pause } from '../../../base/clock.ts';
 import type { ErrorCode } from '../../../base/errors.ts';
-import { failureTolerance, isCommitQuorum, membersOf } from '../../../core/quorum.ts';
-import type { ScribeMember, StorageUuid } from '../../../core/types.ts';
+import { failureTolerance, isCommitQuorum, isVoter, membersOf } from '../../../core/quorum.ts';
+import type { StorageUuid } from '../../../core/types.ts';
 import { hostAndPort, workerAt } from '../../../net/address.ts';
 import { isRefusal } from '../../../net/rpc/connection.ts';
 import {
@@ -206,15 +206,12 @@ function newestKnown(answers: ReadonlyMap<string, Answer>): IndexedConfiguration
 interface Found {
   readonly clusterId: string | undefined;
   readonly configuration: IndexedConfiguration | null;
-  /** Addresses of the scribes. All other answers are those of workers. */
+  /** Addresses of the scribes, in the order of the configuration's members if there is one. All other answers are those of workers. */
   readonly scribes: readonly string[];
   readonly answers: ReadonlyMap<string, Answer>;
   /** Answers from addresses that the caller listed as scribes, but that the configuration does not contain. */
   readonly elsewhere: ReadonlyMap<string, Answer>;
 }
-
-const memberAt = (configuration: IndexedConfiguration | null, address: string): ScribeMember | undefined =>
-  (configuration === null ? [] : membersOf(configuration)).find((member) => member.address === address);
 
 function summarize({
   clusterId,
@@ -223,11 +220,20 @@ function summarize({
   answers,
   elsewhere,
 }: Found): Omit<ClusterStatus, 'clocks'> {
-  const scribes = addresses.map((address): ScribeReport => {
+  const members = configuration === null ? [] : membersOf(configuration);
+  const scribes = addresses.map((address, at): ScribeReport => {
     const answer = answers.get(address);
-    if (answer !== undefined && !('why' in answer) && isScribe(answer)) return answer;
-    const why = answer !== undefined && 'why' in answer ? answer.why : 'no scribe answers there';
-    const member = memberAt(configuration, address);
+    const member = members[at];
+    const found = answer !== undefined && !('why' in answer) && isScribe(answer) ? answer : null;
+    // Another voter may have moved to the address of a member that is down. That voter must not be counted twice.
+    const isTaken =
+      found !== null &&
+      found.storageUuid !== member?.storageUuid &&
+      configuration !== null &&
+      isVoter(configuration, found.storageUuid);
+    if (found !== null && !isTaken) return found;
+    const other = found === null ? 'no scribe answers there' : `scribe ${found.scribeId} has moved to this address`;
+    const why = answer !== undefined && 'why' in answer ? answer.why : other;
     const answersAt = [...elsewhere].find(
       ([, other]) => !('why' in other) && isScribe(other) && other.storageUuid === member?.storageUuid,
     )?.[0];

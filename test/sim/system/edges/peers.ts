@@ -35,13 +35,15 @@ export function peerQueryOf(owner: Process): object {
     if (asked === null || asked.isCutOff || owner.isCutOff)
       return { ...peer, kind: 'silent', why: 'it did not answer in time' };
     const { clusterId, id } = names.get(asked)!;
-    return clusterId === NO_CLUSTER ? answers.get(asked)!() : { ...peer, scribeId: id, kind: 'formatted', clusterId };
+    const told = answers.get(asked)?.();
+    return clusterId === NO_CLUSTER ? told! : { ...told, ...peer, scribeId: id, kind: 'formatted', clusterId };
   };
   return {
     NO_CLUSTER,
     async answerPeers({ host, port }: { readonly host: string; readonly port: number }, answer: () => Answer) {
       answers.set(owner, answer);
-      return network.hold(owner, `${host}:${port}`);
+      const held = network.hold(owner, `${host}:${port}`);
+      return { close: () => held.close().then(() => answers.delete(owner)) };
     },
     async ask(peer: Peer) {
       const answer = await owner.later(random.skewed(1, 200), () => answerOf(peer));
