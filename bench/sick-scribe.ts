@@ -7,8 +7,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { encodeCommand } from '../src/apps/kv/format.ts';
 import { Client } from '../src/node/client/client.ts';
-import { Cluster } from '../src/tools/cluster/cluster.ts';
-import { scriptorium } from '../src/tools/cluster/command.ts';
+import { Cluster, SMALL_SEGMENTS } from '../src/tools/cluster/cluster.ts';
 import { LoopDisk } from '../test/harness/loop-disk.ts';
 
 const SECONDS = Number(process.argv[2] ?? 120);
@@ -20,7 +19,6 @@ const CALLERS = 16;
 /** With this many keys, the state has 8 MiB. */
 const KEYS = 2048;
 const VALUE = Buffer.alloc(4096, 'x');
-const SEGMENTS = ['--segment-mebibytes', '16'];
 
 const FAULTS = {
   dead: (cluster: Cluster) => cluster.process('c').killHard(),
@@ -31,11 +29,9 @@ const FAULTS = {
 /** Starts a cluster whose scribe c has a small disk of its own, and injects the named fault into this scribe. */
 async function prepare(name: keyof typeof FAULTS) {
   const workerFlags = ['--snapshot-log-mib', String(BOUND_MEBIBYTES)];
-  const cluster = await Cluster.create({ workers: 2, initFlags: SEGMENTS, workerFlags });
+  const cluster = await Cluster.create({ workers: 2, format: SMALL_SEGMENTS, workerFlags });
   const disk = LoopDisk.create(join(cluster.directory, 'c.disk'), 128);
-  const directory = join(disk.path, 'c');
-  await scriptorium('init', '--cluster', cluster.clusterFile, '--only', 'c', '--dir', directory, ...SEGMENTS);
-  cluster.scribes[2]!.directory = directory;
+  await cluster.formatIn('c', join(disk.path, 'c'));
   await cluster.startAll();
   const client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
   await client.ready({ deadlineMillis: 30_000 });

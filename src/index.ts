@@ -102,6 +102,6 @@ export {
   readClusterFile,
 } from './ops/operator/files/cluster-file.ts';
 export { planRollback, type RollbackOptions, rollBack } from './roll-back.ts';
-export { type ClusterContacts, type StartWorkerOptions, startWorker } from './start-worker.ts';
+export { type ClusterPeers, type StartWorkerOptions, startWorker } from './start-worker.ts';
 export type { Settings } from './wire/client-protocol.ts';
 export type { Snapshot } from './wire/snapshot.ts';

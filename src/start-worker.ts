@@ -5,14 +5,17 @@
  */
 
 import { hostname } from 'node:os';
-import { BOOLEAN, checkArgument, integer, nested, OBJECT, optionsCheck, rule, TEXT } from './base/options.ts';
-import { MAX_ID_LENGTH } from './core/limits.ts';
+import { silentLogger } from './base/log.ts';
+import { ANYTHING, BOOLEAN, checkArgument, integer, nested, OBJECT, optionsCheck, rule, TEXT } from './base/options.ts';
+import { MAX_ID_LENGTH, MAX_SCRIBES } from './core/limits.ts';
+import { addressOf } from './net/address.ts';
 import type { BuiltInServiceFactory, LazyService } from './node/worker/built-in-service.ts';
 import type { WorkerNode, WorkerOverrides } from './node/worker/node.ts';
 import { type BareWorkerOptions, WORKER_RULES, type WorkerSettings } from './node/worker/options.ts';
 import type { ArchiveOptions } from './ops/archive/service/open.ts';
 import { contactsOf, readClusterFile } from './ops/operator/files/cluster-file.ts';
 import { MAX_RETENTION_DAYS } from './wire/configuration.ts';
+import { ANY_CLUSTER } from './wire/handshake.ts';
 
 const BUILT_IN_SERVICES: Readonly<Record<string, LazyService>> = {
   queries: { load: async () => (await import('./apps/typed/server/services.ts')).queriesService },
@@ -81,12 +84,25 @@ export async function launchWorker(options: LaunchOptions, overrides?: WorkerOve
   return await WorkerNode.launch(services, options, overrides);
 }
 
-/** Where a worker finds its cluster, for a program that has no cluster file. */
-export interface ClusterContacts {
-  /** Id of the cluster: 32 hex digits. */
-  readonly clusterId: string;
-  /** Scribes to contact at startup, at least one, as `host:port`. Later, the configuration in the log applies. */
-  readonly scribes: readonly string[];
+/** Names a cluster by its peers, as the options of `startNode` do. */
+export interface ClusterPeers {
+  /** The addresses of all nodes that have a scribe, as `host:port`. */
+  readonly peers: readonly string[];
+  /**
+   * The cluster's secret.
+   * @defaultValue none, for a cluster that has no certificates, or has them from an authority (the option `tls`)
+   */
+  readonly secret?: string | Uint8Array | undefined;
+  /**
+   * The old secret, which is accepted too while the secret is being changed.
+   * @defaultValue none
+   */
+  readonly previousSecret?: string | Uint8Array | undefined;
+  /**
+   * The number of scribes, if `peers` is one DNS name that has an address for each.
+   * @defaultValue none
+   */
+  readonly peerCount?: number | undefined;
 }
 
 /** Options of `startWorker`. */
@@ -94,7 +110,8 @@ export interface StartWorkerOptions extends Omit<WorkerNodeOptions, 'clusterId' 
   /**
    * The name by which operators know the worker: letters, digits, `.`, `_`, `-`. With `tls`, it must match the name in
    * the certificate.
-   * @defaultValue the name of this host and the port, such as `web-1-7120`
+   * @defaultValue the name of this host and the port, such as `web-1-7120`; with `peers` and `tls`, the name in the
+   * certificate
    */
   readonly workerId?: string;
   /**
@@ -102,24 +119,68 @@ export interface StartWorkerOptions extends Omit<WorkerNodeOptions, 'clusterId' 
    * @defaultValue `127.0.0.1`
    */
   readonly host?: string;
+  /**
+   * With `peers`: the ids of earlier clusters whose data `archive` holds, to confirm a new, empty cluster.
+   * @defaultValue none
+   */
+  readonly startEmptyBeside?: readonly string[];
 }
 
 const CLUSTER = rule(
-  'the path of a cluster file, or { clusterId, scribes }',
+  '{ peers, secret }, or the path of a cluster file',
   (value) => TEXT.accepts(value) || OBJECT.accepts(value),
 );
-const checkContacts = optionsCheck<ClusterContacts>({
-  clusterId: WORKER_RULES.clusterId,
-  scribes: WORKER_RULES.scribes,
+const checkPeers = optionsCheck<ClusterPeers>({
+  peers: WORKER_RULES.scribes,
+  secret: ANYTHING,
+  previousSecret: ANYTHING,
+  peerCount: integer(1, MAX_SCRIBES),
 });
 
-async function contactsFor(cluster: string | ClusterContacts): Promise<ClusterContacts> {
-  if (typeof cluster !== 'string') {
-    checkContacts(cluster, 'cluster');
-    return cluster;
-  }
-  const file = await readClusterFile(cluster);
-  return { clusterId: file.clusterId, scribes: contactsOf(file) };
+/** How error messages spell the options of `startWorker`. */
+const NAMES = {
+  directory: 'directory',
+  address: 'advertise',
+  listen: 'host',
+  peers: 'peers',
+  peerCount: 'peerCount',
+  secret: 'secret',
+  tls: 'tls',
+  insecure: 'insecure',
+  startEmptyBeside: 'startEmptyBeside',
+};
+
+/** Waits until the peers have formed a cluster, and starts a worker in it. */
+async function startAmong(cluster: ClusterPeers, options: StartWorkerOptions, defaultId: string): Promise<WorkerNode> {
+  checkPeers(cluster, 'cluster');
+  const { startEmptyBeside = [], ...own } = options;
+  const { host = '127.0.0.1', port, advertise, tls, insecure, logger: log = silentLogger } = own;
+  checkOptions({ ...own, host, workerId: defaultId, clusterId: ANY_CLUSTER, scribes: cluster.peers });
+  await checkArchiveOptions(own.archive);
+  const { Servers } = await import('./embed/by-peers.ts');
+  const { Secret } = await import('./net/tls/secret.ts');
+  const onStopped = (): void => void servers.stop().catch(() => {});
+  const servers = await Servers.start({
+    address: advertise,
+    listen: addressOf(host, port),
+    peers: cluster.peers,
+    peerCount: cluster.peerCount,
+    secret: cluster.secret === undefined ? null : await Secret.from(cluster.secret, cluster.previousSecret),
+    tls,
+    insecure,
+    scribe: null,
+    worker: {
+      id: own.workerId ?? (tls === undefined ? defaultId : undefined),
+      archive: own.archive?.url,
+      startEmptyBeside,
+      start: (place) => launchWorker({ ...own, ...place, ...(port === 0 && { advertise }) }, { onStopped }),
+    },
+    names: NAMES,
+    log,
+  });
+  void servers.failed.then((error) => log.error({ error: String(error) }, 'this worker cannot continue'));
+  await servers.started.catch((error: unknown) => servers.stop().finally(() => Promise.reject(error)));
+  return servers.worker!;
 }
 
 /** The default worker id is the host name followed by the port. This limit leaves room for the port. */
@@ -130,23 +191,25 @@ const MAX_HOST_CHARACTERS = MAX_ID_LENGTH - ':65535'.length;
  * so it can run your own `services` or an engine. If you need neither, prefer `startNode`, which has its own thread and
  * also forms the cluster.
  *
- * Resolves when the state machine is loaded and the port is listening, without waiting for the scribes. Use the
- * worker's `ready` to wait for them. A call that is made before the worker is ready waits, up to its deadline.
- * @param cluster - The path of a file that `scriptorium init` or `dev` has written, which is read once; or the
- * cluster's id and the addresses of its scribes.
+ * Resolves when the state machine is loaded and the port is listening. With `peers`, it first waits until the scribes
+ * have formed their cluster, and tells `logger` what it waits for. Use the worker's `ready` to wait for a leader. A call
+ * that is made before the worker is ready waits, up to its deadline.
+ * @param cluster - The peers and their secret, or the path of a cluster file, which is read once.
  * @example
  *   const machine = { module: new URL('./seats.js', import.meta.url) };
- *   await startWorker('data/cluster.json', { port: 7120, machine });
+ *   await startWorker({ peers: ['127.0.0.1:7101'] }, { port: 7120, machine });
  * @throws BAD_OPTION (also if the file is unreadable or malformed), BAD_CERTIFICATE, PORT_IN_USE, ADDRESS_UNAVAILABLE,
  * NOT_BUILT; STATE_MACHINE_FAILED if the module cannot be loaded.
  */
-export async function startWorker(cluster: string | ClusterContacts, options: StartWorkerOptions): Promise<WorkerNode> {
+export async function startWorker(cluster: string | ClusterPeers, options: StartWorkerOptions): Promise<WorkerNode> {
   checkArgument('cluster', cluster, CLUSTER);
   checkArgument('options', options, OBJECT);
-  const contacts = await contactsFor(cluster);
   const hostName = hostname()
     .replaceAll(/[^\w.-]/g, '')
     .slice(0, MAX_HOST_CHARACTERS);
-  const { workerId = `${hostName}-${options.port}`, host = '127.0.0.1' } = options;
-  return await launchWorker({ ...options, workerId, host, ...contacts });
+  const defaultId = `${hostName}-${options.port}`;
+  if (typeof cluster !== 'string') return await startAmong(cluster, options, defaultId);
+  const file = await readClusterFile(cluster);
+  const { workerId = defaultId, host = '127.0.0.1' } = options;
+  return await launchWorker({ ...options, workerId, host, clusterId: file.clusterId, scribes: contactsOf(file) });
 }

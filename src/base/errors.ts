@@ -160,7 +160,7 @@ export const ERRORS = {
   NOT_FORMATTED: row(
     'not-executed',
     false,
-    'The directory is not a journal; create it with `scriptorium init` or the option `create`.',
+    'The directory is not a journal; start a scribe with `--peers`, or give the option `create`.',
   ),
   NOT_EMPTY: row(
     'not-executed',

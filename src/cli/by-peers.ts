@@ -1,9 +1,11 @@
 /**
  * Starts the servers of a process that was given `--peers`. Such a process needs no cluster file: it finds or forms its
- * cluster from the addresses of the peers and a shared secret. The work is done in embed/by-peers.ts; this file adds
+ * cluster from the addresses of the peers. The work is done in embed/by-peers.ts; this file adds
  * the handling of signals, and answers health probes while the process waits for its peers.
  */
 
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import type { Logger } from '../base/log.ts';
 import { type Plan, Servers } from '../embed/by-peers.ts';
 import { splitAddress } from '../net/address.ts';
@@ -30,7 +32,7 @@ const NAMES = {
  * The command-line settings that this file needs. Two flags give the address at which peers reach this process:
  * `--address` in `scriptorium node`, and `--advertise` in `scriptorium scribe` and `scriptorium worker`.
  */
-type Given = Pick<Plan, 'peers' | 'peerCount' | 'listen'> &
+type Given = Pick<Plan, 'peers' | 'peerCount' | 'listen' | 'tls' | 'insecure'> &
   Readonly<Record<'secretFile' | 'previousSecretFile' | 'admin', string | undefined>> &
   ({ readonly address: string | undefined } | { readonly advertise: string | undefined });
 
@@ -62,6 +64,8 @@ export async function startByPeers(
     peers,
     peerCount: given.peerCount,
     secret,
+    tls: given.tls ?? (secret === null ? certificatesIn(roles.scribe?.directory) : undefined),
+    insecure: given.insecure,
     names: { ...NAMES, address: name },
     log,
   });
@@ -77,6 +81,13 @@ export async function startByPeers(
   if (await orStop(withProbes(admin, servers, hasStarted), stop)) return { servers, ended };
   await serve(ended, stop);
   return null;
+}
+
+/** Returns the folder `tls` in a scribe's directory, if that folder has certificates. */
+function certificatesIn(directory: string | undefined): string | undefined {
+  if (directory === undefined) return undefined;
+  const tls = join(directory, 'tls');
+  return ['tls.crt', 'scribe'].some((name) => existsSync(join(tls, name))) ? tls : undefined;
 }
 
 /**

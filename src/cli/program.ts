@@ -21,6 +21,7 @@ Exit codes: 0 done, 1 failed, 2 wrong usage, 3 refused data,
 const MEANT: ReadonlyMap<string, string> = new Map([
   ['--workers', 'workerCount'],
   ['--scribes', 'scribeCount'],
+  ['--join', 'cluster'],
   ['--scribe', 'id'],
   ['--tls', 'certificates'],
   ['--json', 'out'],

@@ -34,7 +34,7 @@ export interface EntryId {
 
 export const ORIGIN: EntryId = { index: 0, term: 0 };
 
-/** The term of the first log entry, which `init` writes. No worker leads in this term. */
+/** The term of the first log entry, which formatting writes. No worker leads in this term. */
 export const FIRST_TERM: Term = 1;
 
 /**

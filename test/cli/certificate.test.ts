@@ -1,34 +1,30 @@
 /**
- * Runs `scriptorium certificate` and `scriptorium init` as processes. The tests share one cluster directory, in order.
+ * Runs `scriptorium certificate` as processes. The tests share one cluster directory, in order.
  * test/ops/operator/certificates.test.ts checks the files in more detail.
  */
 import assert from 'node:assert/strict';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 import { succeed } from './program.ts';
 
 describe('certificates', () => {
   const folder = temporaryDirectory();
   const cluster = join(folder, 'cluster');
-  const file = join(cluster, 'cluster.json');
   const certificate = (...args: readonly string[]): Promise<string> =>
-    succeed('certificate', ...args, '--cluster', file);
+    succeed('certificate', ...args, '--dir', cluster);
 
-  const scribes = ['--scribe', 'a=db-1.example:7101'];
-
-  test('init creates certificates when a scribe is on another host', async () => {
-    await succeed('init', '--dir', cluster, ...scribes);
-    for (const directory of [join(cluster, 'a', 'tls'), join(cluster, 'tls')])
-      assert.deepEqual(readdirSync(directory).sort(), ['ca.crt', 'revoked', 'tls.crt', 'tls.key']);
+  test("init makes an authority and the operator's certificate, without a cluster", async () => {
+    await certificate('init');
+    assert.deepEqual(readdirSync(cluster).sort(), ['ca', 'tls']);
+    assert.deepEqual(readdirSync(join(cluster, 'tls')).sort(), ['ca.crt', 'revoked', 'tls.crt', 'tls.key']);
   });
 
-  test('init --insecure creates no certificates and warns about it', async () => {
-    const open = await scriptorium('init', '--dir', join(folder, 'open'), ...scribes, '--insecure');
-    assert.match(open.stderr, /no certificates: .*--insecure/);
-    assert.equal(existsSync(join(folder, 'open', 'ca')), false);
+  test('a node gets a certificate for each of its servers', async () => {
+    await certificate('node', 'n');
+    await certificate('scribe', 'a', '--host', 'db-1.example');
+    assert.deepEqual(readdirSync(join(cluster, 'n', 'tls')).sort(), ['scribe', 'worker']);
   });
 
   test("a revoked client certificate is listed as withdrawn and recorded in the scribe's directory", async () => {

@@ -1,4 +1,5 @@
 /** Checks the rules that hold for all commands of the command line, by parsing arguments without running anything. */
+
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -6,6 +7,7 @@ import { test } from 'node:test';
 import { fullNameOf, tableOf } from '../../src/cli/command.ts';
 import { loadCommands } from '../../src/cli/commands/index.ts';
 import { dashed, variable } from '../../src/cli/options/settings.ts';
+import { clusterOptions } from '../../src/cli/options/shared.ts';
 import { parseCommandLine, parseFlags } from '../../src/cli/program.ts';
 import { ROOT } from '../harness/root.ts';
 import { commandLinesIn } from './document-programs.ts';
@@ -42,9 +44,33 @@ test('a flag takes the same kind of value in all commands', () => {
   }
 });
 
-test('a command that can connect to a cluster takes --cluster', () => {
-  for (const command of commands.filter(({ name, options }) => name !== 'scribe' && 'tls' in options))
-    assert.ok('cluster' in command.options, fullNameOf(command));
+test('every command names a cluster in the same two ways, with the same options', () => {
+  const all = Object.keys(clusterOptions);
+  const without = (...names: string[]) => all.filter((name) => !names.includes(name));
+  const expectedOf = (name: string): readonly string[] => {
+    // A node forms and joins clusters, which a cluster file cannot describe.
+    if (name === 'node') return without('cluster');
+    if (name === 'certificate from-secret') return without('cluster', 'tls');
+    return all;
+  };
+  // These commands contact no server through the cluster file. They only work on the files that lie beside it.
+  const worksOnFiles = (name: string) => /^(fleet |certificate (?!init|require|from-secret))/.test(name);
+  const naming = commands.filter(({ options }) => all.some((name) => name in options));
+  for (const command of naming) {
+    const name = fullNameOf(command);
+    const shared = Object.entries(clusterOptions).filter(([flag, option]) => command.options[flag] === option);
+    assert.deepEqual(
+      shared.map(([flag]) => flag),
+      worksOnFiles(name) ? [] : expectedOf(name),
+      name,
+    );
+  }
+  for (const name of ['scribe', 'worker', 'status', 'bench', 'tune', 'stress', 'verify', 'replay', 'members add'])
+    assert.ok(naming.map(fullNameOf).includes(name), name);
+  assert.deepEqual(
+    flags.filter(({ name }) => ['scribes', 'clusterId', 'join'].includes(name)),
+    [],
+  );
 });
 
 test('a command ignores environment variables of other commands, of no command, and of Kubernetes', () => {

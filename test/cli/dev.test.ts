@@ -66,12 +66,15 @@ describe('servers started by hand', { timeout: 60_000 }, () => {
       return JSON.parse(await firstLine(child));
     };
     try {
-      const scribes = ids.map((id, position) => `${id}=${addresses[position]}`).join(',');
-      const { stdout } = await scriptorium('init', '--json', '--dir', cluster, '--scribe', scribes);
-      const { clusterId } = JSON.parse(stdout);
-      for (const id of ids) await serve('scribe', '--dir', join(cluster, id));
+      const peers = ['--peers', addresses.join(',')];
+      const small = ['--segment-mebibytes', '16'];
+      await Promise.all(
+        ids.map((id, at) =>
+          serve('scribe', '--dir', join(cluster, id), '--listen', addresses[at]!, ...peers, ...small),
+        ),
+      );
       const listen = `127.0.0.1:${port + 20}`;
-      const worker = ['--id', 'hand', '--cluster-id', clusterId, '--scribes', addresses.join(','), '--listen', listen];
+      const worker = ['--id', 'hand', ...peers, '--listen', listen];
       const ready = await serve('worker', ...worker);
       assert.deepEqual(ready, {
         ready: true,
@@ -82,11 +85,12 @@ describe('servers started by hand', { timeout: 60_000 }, () => {
         http: null,
         admin: null,
       });
-      assert.equal((await awaitLeader([listen])).workerId, 'hand');
-      const status = JSON.parse((await scriptorium('status', '--json', '--scribes', addresses.join(','))).stdout);
+      const { workerId, clusterId } = await awaitLeader([listen]);
+      assert.equal(workerId, 'hand');
+      const status = JSON.parse((await scriptorium('status', '--json', ...peers)).stdout);
       assert.deepEqual([status.clusterId, status.leader, status.workers.length], [clusterId, 'hand', 1]);
       const nobody = `127.0.0.1:${port + 30}`;
-      const named = await scriptorium('status', '--scribes', addresses.join(','), '--workers', nobody);
+      const named = await scriptorium('status', ...peers, '--workers', nobody);
       assert.match(named.stdout, new RegExp(`^${nobody} +unreachable$`, 'm'));
     } finally {
       await Promise.all(

@@ -11,19 +11,20 @@ import { join } from 'node:path';
 import { before, describe, test } from 'node:test';
 import { reservePortBlock } from '../../src/net/free-ports.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
+import { formatCluster } from '../harness/formatted.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
-import { certified, newAuthority } from '../net/tls/certified.ts';
 import { firstLine, start, succeed } from './program.ts';
 
 describe('directories', () => {
   const folder = temporaryDirectory();
   const cluster = join(folder, 'cluster');
   let port = 0;
-  const scribes = (): string[] => ['--scribe', `a=127.0.0.1:${port}`, '--scribe', `b=127.0.0.1:${port + 1}`];
+  const format = (directory: string) =>
+    formatCluster(directory, { a: `127.0.0.1:${port}`, b: `127.0.0.1:${port + 1}` });
 
   before(async () => {
     port = await reservePortBlock();
-    await succeed('init', '--dir', cluster, ...scribes());
+    await format(cluster);
   });
 
   /** Lists every file below a directory with its modification time and size, to show that nothing was changed. */
@@ -33,7 +34,7 @@ describe('directories', () => {
       .map((entry) => join(entry.parentPath, entry.name))
       .map((path) => `${path} ${statSync(path).mtimeMs} ${statSync(path).size}`);
 
-  test('init writes a cluster file and formats each scribe', async () => {
+  test('inspect shows the identity and the first entry of a newly formatted scribe', async () => {
     const file = JSON.parse(readFileSync(join(cluster, 'cluster.json'), 'utf8'));
     assert.deepEqual(
       file.scribes.map((it: { scribeId: string }) => it.scribeId),
@@ -58,56 +59,31 @@ describe('directories', () => {
     assert.deepEqual(contents(folder), before);
   });
 
-  test('init never formats over a cluster', async () => {
+  test('a cluster is never formatted over another', async () => {
     const before = contents(cluster);
-    const { code, stderr } = await scriptorium('init', '--dir', cluster, ...scribes());
-    assert.equal(code, 3);
-    assert.match(stderr, /^scriptorium: NOT_EMPTY: [^\n]+\n$/);
+    await assert.rejects(format(cluster), { code: 'NOT_EMPTY' });
     assert.deepEqual(contents(cluster), before);
   });
 
-  test('init never formats over a directory with anything in it', async () => {
-    mkdirSync(join(folder, 'used', 'a'), { recursive: true });
-    writeFileSync(join(folder, 'used', 'a', 'thesis.txt'), 'two years');
-    const { code, stderr } = await scriptorium('init', '--dir', join(folder, 'used'), ...scribes());
+  test('a scribe never formats a directory with anything in it', async () => {
+    const used = join(folder, 'used');
+    mkdirSync(used);
+    writeFileSync(join(used, 'thesis.txt'), 'two years');
+    const address = `127.0.0.1:${port}`;
+    const { code, stderr } = await scriptorium('scribe', '--dir', used, '--listen', address, '--peers', address);
     assert.equal(code, 3);
-    assert.match(stderr, /^scriptorium: NOT_EMPTY: [^\n]*used\/a[^\n]*\n$/);
-    assert.deepEqual(readdirSync(join(folder, 'used', 'a')), ['thesis.txt']);
+    assert.match(stderr, /^scriptorium: NOT_EMPTY: [^\n]*used[^\n]*\n$/m);
+    assert.equal(readFileSync(join(used, 'thesis.txt'), 'utf8'), 'two years');
   });
 
-  test('an init that fails halfway leaves blank directories, so that it can be repeated', async () => {
+  test('formatting that fails halfway leaves blank directories, so that it can be repeated', async () => {
     const directory = join(folder, 'half');
     mkdirSync(join(directory, 'b'), { recursive: true });
     writeFileSync(join(directory, 'b', 'thesis.txt'), 'two years');
-    const { code, stderr } = await scriptorium('init', '--dir', directory, ...scribes());
-    assert.equal(code, 3, stderr);
+    await assert.rejects(format(directory), { code: 'NOT_EMPTY' });
     assert.deepEqual(readdirSync(directory, { recursive: true }).toSorted(), ['a', 'b', join('b', 'thesis.txt')]);
     rmSync(join(directory, 'b', 'thesis.txt'));
-    await succeed('init', '--dir', directory, ...scribes());
-  });
-
-  test('init --only formats the same scribe in another directory that holds its certificate', async () => {
-    const elsewhere = join(folder, 'elsewhere');
-    const file = join(cluster, 'cluster.json');
-    const { clusterId } = JSON.parse(readFileSync(file, 'utf8')) as { clusterId: string };
-    cpSync(await certified(await newAuthority(), { clusterId, role: 'scribe', id: 'b' }), join(elsewhere, 'tls'), {
-      recursive: true,
-    });
-    const init = ['init', '--cluster', file, '--only', 'b', '--dir', elsewhere];
-    assert.match((await scriptorium(...init)).stderr, /CHANGE_REFUSED: too few scribes answer/);
-    await succeed(...init, '--never-started');
-    const uuid = async (directory: string): Promise<string> =>
-      JSON.parse((await scriptorium('inspect', '--json', '--dir', directory)).stdout).identity.storageUuid;
-    assert.equal(await uuid(elsewhere), await uuid(join(cluster, 'b')));
-    await succeed('verify', '--dir', elsewhere);
-    assert.deepEqual(readdirSync(join(elsewhere, 'tls')), ['ca.crt', 'tls.crt', 'tls.key']);
-  });
-
-  test('init --only refuses a scribe that is not in the cluster file', async () => {
-    const file = join(cluster, 'cluster.json');
-    const { code, stderr } = await scriptorium('init', '--cluster', file, '--only', 'z', '--dir', join(folder, 'z'));
-    assert.equal(code, 2);
-    assert.match(stderr, /scribe z is not in the cluster file, which lists a, b/);
+    await format(directory);
   });
 
   test('scribe, inspect and verify exit with 3 on a directory that is not formatted', async () => {

@@ -53,7 +53,7 @@ const CASES = [
   },
   {
     name: 'status loads no server',
-    args: [PROGRAM, 'status', '--scribes', '127.0.0.1:1'],
+    args: [PROGRAM, 'status', '--peers', '127.0.0.1:1'],
     prints: /UNREACHABLE/,
     unwanted: /piscina|esbuild|@peculiar|\/node\/(scribe|worker)\/node\.js/,
   },
@@ -92,7 +92,7 @@ for (const { name, args, prints, unwanted } of CASES)
   });
 
 test('the tables of a settings file are checked even if they belong to other commands', () => {
-  assert.match(run(...withSettings('status', 'members.toml')).printed, /^cluster = /);
+  assert.match(run(...withSettings('status', 'members.toml')).printed, /^cluster = /m);
   assert.match(run(...withSettings('status', 'misspelt.toml')).printed, /BAD_OPTION.*"members-ad".*members-add/);
 });
 

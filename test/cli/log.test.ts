@@ -86,7 +86,6 @@ test('log retry sends a listed dead letter back to its group', async () => {
   await withLogs(
     {
       cluster: cluster.clusterFile,
-      scribes: [],
       workers: [],
       tls: undefined,
       peers: [],

@@ -79,7 +79,7 @@ test('tune on a running typed machine changes no setting and prints client code 
   }));
 
 test('tune refuses --apply without --cluster', async () => {
-  assert.match((await scriptorium('tune', '--apply')).stderr, /need --cluster/);
+  assert.match((await scriptorium('tune', '--apply')).stderr, /need --peers or --cluster/);
 });
 
 describe('tuned settings in a settings file', () => {

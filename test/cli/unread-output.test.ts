@@ -9,8 +9,8 @@ import { test } from 'node:test';
 import { LineOutput } from '../../src/base/line-output.ts';
 import { reservePortBlock } from '../../src/net/free-ports.ts';
 import { Client } from '../../src/node/client/client.ts';
-import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { environment, PROGRAM } from '../../src/tools/cluster/server-process.ts';
+import { formatCluster } from '../harness/formatted.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 
 const { O_RDWR, O_NONBLOCK } = constants;
@@ -41,7 +41,7 @@ async function serveWith(output: 'pipe' | number): Promise<void> {
   const port = await reservePortBlock();
   const directory = join(folder, 'cluster');
   const listen = `127.0.0.1:${port + 20}`;
-  await scriptorium('init', '--dir', directory, '--scribe', `a=127.0.0.1:${port}`);
+  await formatCluster(directory, { a: `127.0.0.1:${port}` });
   const stdio: SpawnOptions['stdio'] = ['ignore', output, output, 'ipc'];
   const serve = async (...args: string[]) => {
     const child = spawn(process.execPath, [PROGRAM, ...args, '--log-level', 'debug'], { stdio, env: environment() });

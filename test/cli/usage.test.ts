@@ -30,8 +30,8 @@ describe('usage', () => {
     const listed = stdout.slice(stdout.indexOf('Run:'), stdout.indexOf('Help:')).match(/^(?: {2})?\S+/gm)!;
     assert.equal(
       listed.map((word) => word.trim()).join(' '),
-      'Run: dev node build init scribe worker fleet Data: call state log timers Watch: status top check inspect verify Measure: bench tune stress probe-disk ' +
-        'Change: members snapshot archive redis certificate token replay upgrade-code rollback Rescue: repair skip release unsafe-recover',
+      'Run: dev node build scribe worker fleet Data: call state log timers Watch: status top check inspect verify Measure: bench tune stress probe-disk ' +
+        'Change: members snapshot archive redis certificate token replay upgrade-code rollback Rescue: init repair skip release unsafe-recover',
     );
     assert.match(stdout, /Exit codes: 0 done/);
   });
@@ -53,7 +53,7 @@ describe('usage', () => {
 
   const wrong: readonly (readonly [string, readonly string[], RegExp])[] = [
     ['an unknown command', ['statsu'], /^unknown command 'statsu' \(Did you mean status\?\)$/],
-    ['an unknown flag', ['status', '--scribs', 'h:1'], /^unknown option '--scribs' \(Did you mean --scribes\?\)$/],
+    ['an unknown flag', ['status', '--pers', 'h:1'], /^unknown option '--pers' \(Did you mean --peers\?\)$/],
     ['a flag without its value', ['dev', '--dir'], /^option '--dir <directory>' argument missing$/],
     [
       'a value out of bounds',
@@ -84,10 +84,34 @@ describe('usage', () => {
     ['a reboot without a fleet', ['stress', '--allow-reboot'], /^--allow-reboot requires --cluster to name a fleet/],
     ['an argument too many', ['status', 'now'], /^too many arguments.*$/],
     ['a settings file that is not there', ['dev', '--config', '/nowhere.toml'], /^cannot read .*nowhere\.toml.*$/],
-    ['init without scribes', ['init', '--dir', 'DIR/none'], /^init needs --scribe/],
-    ['two scribes of one name', ['init', '--dir', 'DIR/none', '--scribe', 'a=h:1,a=h:2'], /^.*same scribeId, a$/],
+    [
+      'init without a backup',
+      ['init', '--dir', 'DIR/none', '--scribe', 'a=h:1'],
+      /^init restores a backup.*with --peers$/,
+    ],
+    [
+      'peers and a cluster file',
+      ['status', '--peers', 'h:1', '--cluster', 'f'],
+      /^--cluster cannot be combined with --peers$/,
+    ],
+    ['a secret without peers', ['status', '--secret-file', 'f'], /^--secret-file requires --peers$/],
+    [
+      'a secret and certificates',
+      ['status', '--peers', 'h:1', '--secret-file', 'f', '--tls', 'd'],
+      /^--secret-file cannot be combined with --tls$/,
+    ],
+    ['init without scribes', ['init', '--from', 'DIR', '--dir', 'DIR/none'], /^init needs --scribe/],
+    [
+      'two scribes of one name',
+      ['init', '--from', 'DIR', '--dir', 'DIR/none', '--scribe', 'a=h:1,a=h:2'],
+      /^.*same scribeId, a$/,
+    ],
     ['a scribe without a directory', ['scribe'], /^--dir is needed$/],
-    ['a worker without a cluster', ['worker', '--id', 'w', '--listen', '127.0.0.1:1'], /^--cluster is required/],
+    [
+      'a worker without a cluster',
+      ['worker', '--id', 'w', '--listen', '127.0.0.1:1'],
+      /^--peers or --cluster is required/,
+    ],
     [
       'Redis users without an engine',
       ['worker', '--id', 'w', '--redis-users', 'f'],
@@ -100,25 +124,21 @@ describe('usage', () => {
     ],
     [
       'a directory whose parent does not exist',
-      ['init', '--dir', 'DIR/none/deeper', '--scribe', 'a=127.0.0.1:1'],
+      ['certificate', 'init', '--dir', 'DIR/none/deeper'],
       /^cannot make .*deeper: its parent directory does not exist$/,
     ],
-    [
-      'a directory that cannot be created',
-      ['init', '--dir', '/proc/none', '--scribe', 'a=127.0.0.1:1'],
-      /^cannot make \/proc\/none/,
-    ],
+    ['a directory that cannot be created', ['certificate', 'init', '--dir', '/proc/none'], /^cannot make \/proc\/none/],
     ['members without a subcommand', ['members'], /^members needs one of list, add, remove, replace, moved, quorums$/],
     ['a missing argument', ['rollback'], /^rollback needs <to>: .*version.*; for example: scriptorium rollback \d/i],
     ['a misspelt subcommand', ['members', 'lsit'], /^members needs one of .*, not lsit$/],
     [
       'a scribe on port 0',
-      ['init', '--dir', 'DIR/none', '--scribe', 'a=127.0.0.1:0'],
+      ['init', '--from', 'DIR', '--dir', 'DIR/none', '--scribe', 'a=127.0.0.1:0'],
       /^--scribe: "a=127.0.0.1:0" is not a scribe like a=127.0.0.1:7101$/,
     ],
     [
       'a scribe whose id would lead out of the directory',
-      ['init', '--dir', 'DIR/none', '--scribe', '..=127.0.0.1:1'],
+      ['init', '--from', 'DIR', '--dir', 'DIR/none', '--scribe', '..=127.0.0.1:1'],
       /^the cluster: scribes\[0\]\.scribeId must not be \.\.$/,
     ],
     [
@@ -175,16 +195,28 @@ describe('usage', () => {
     ],
     [
       'a vote quorum and a commit quorum that need not overlap',
-      ['init', '--dir', 'DIR/none', '--scribe', 'a=h:1,b=h:2,c=h:3', '--commit-quorum', '1', '--vote-quorum', '2'],
+      [
+        'init',
+        '--from',
+        'DIR',
+        '--dir',
+        'DIR/none',
+        '--scribe',
+        'a=h:1,b=h:2,c=h:3',
+        '--commit-quorum',
+        '1',
+        '--vote-quorum',
+        '2',
+      ],
       /^the cluster: quorums: .*vote quorum of at least 3$/,
     ],
     ['members remove without an id', ['members', 'remove'], /^--id is needed/],
     [
-      '--join without an id',
+      '--join in place of --cluster',
       ['scribe', '--dir', 'DIR/none', '--join', 'cluster.json'],
-      /^--join and --id must be given together$/,
+      /^scribe has no --join; use --cluster: /,
     ],
-    ['verify without a directory or a cluster', ['verify'], /^--dir or --cluster is needed$/],
+    ['verify without a directory or a cluster', ['verify'], /^--dir, --peers or --cluster is needed$/],
   ];
   for (const [name, args, message] of wrong)
     test(`the command line refuses ${name}`, async () => {

@@ -1,6 +1,6 @@
 /** Tests how an operator manages an archive and restores clusters from it, with real processes and folders. */
 import assert from 'node:assert/strict';
-import { existsSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { NamedLog } from '../../src/apps/logs/client/named-log.ts';
@@ -149,7 +149,7 @@ async function archiveOf(
 
 const restoring = (options: ClusterOptions, url: string, index: number, ...flags: string[]): ClusterOptions => ({
   ...options,
-  initFlags: ['--from', url, '--until', `${index}`, ...flags],
+  restore: ['--from', url, '--until', `${index}`, ...flags],
 });
 
 async function withClient<T>(cluster: Cluster, use: (client: Client) => Promise<T>): Promise<T> {
@@ -162,7 +162,7 @@ async function withClient<T>(cluster: Cluster, use: (client: Client) => Promise<
   return await use(client).finally(() => client.close());
 }
 
-test('a cluster with TLS is restored across a code upgrade, with one scribe formatted separately', async () => {
+test('a cluster with TLS is restored across a code upgrade', async () => {
   const writeTill = (price: number) => (directory: string) => {
     const path = join(directory, 'till.mjs');
     writeFileSync(
@@ -188,25 +188,6 @@ test('a cluster with TLS is restored across a code upgrade, with one scribe form
     restoring({ scribes: 3, workers: 1, tls: true, machine: writeTill(10) }, url, index),
   );
   await cluster.endAfter(async () => {
-    const { directory } = cluster.scribes[1]!;
-    const tls = join(directory, 'tls');
-    const aside = join(cluster.directory, 'aside');
-    renameSync(tls, aside);
-    rmSync(directory, { recursive: true });
-    const again = await scriptorium(
-      'init',
-      '--cluster',
-      cluster.clusterFile,
-      '--never-started',
-      '--only',
-      'b',
-      '--dir',
-      directory,
-      '--from',
-      url,
-    );
-    assert.match(again.stdout, new RegExp(`up to entry ${index} of .*not archived until`, 's'), again.stderr);
-    renameSync(aside, tls);
     await cluster.startAll();
     assert.equal(Buffer.from((await buy(cluster)).result).toString(), '21');
     assert.deepEqual(readdirSync(url).length, 1);

@@ -7,11 +7,13 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { connect } from 'node:net';
+import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { WebSocket } from 'ws';
 import { MAX_FRAME_BYTES } from '../../src/core/limits.ts';
 import { freePorts } from '../../src/net/free-ports.ts';
 import type { WorkerStatus } from '../../src/net/status/status.ts';
+import { readClusterFile, writeClusterFile } from '../../src/ops/operator/files/cluster-file.ts';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { ServerProcess } from '../../src/tools/cluster/server-process.ts';
 import { until } from '../../src/tools/cluster/until.ts';
@@ -19,6 +21,7 @@ import { Random } from '../../src/tools/stress/random.ts';
 import { encodeHandshake, hello, type LinkRole } from '../../src/wire/handshake.ts';
 import { startCluster } from '../harness/cluster.ts';
 import { RedisClient } from '../harness/redis-client.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
 
 const SEED = 7_101;
 const FOREIGN_CLUSTER = 'f'.repeat(32);
@@ -122,8 +125,9 @@ describe('a server of a running cluster', () => {
   test('reveals no term, leader or log to a worker of another cluster (N06)', async () => {
     const addresses = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
     const [listen = '', admin = ''] = addresses;
-    const scribes = cluster.scribes.map(({ address }) => address).join(',');
-    const from = ['--cluster-id', FOREIGN_CLUSTER, '--scribes', scribes];
+    const file = join(temporaryDirectory(), 'cluster.json');
+    await writeClusterFile(file, { ...(await readClusterFile(cluster.clusterFile)), clusterId: FOREIGN_CLUSTER });
+    const from = ['--cluster', file];
     const anonymous = await ServerProcess.start(['worker', ...from, '--id', 'x', '--listen', listen, '--admin', admin]);
     try {
       const line = await until('a word about the cluster', () => /^.*WRONG_CLUSTER.*$/m.exec(anonymous.output)?.[0]);

@@ -14,7 +14,7 @@ import { NamedLogs } from '../../src/apps/logs/client/named-logs.ts';
 import { logsStats } from '../../src/apps/logs/server/status.ts';
 import { Client } from '../../src/node/client/client.ts';
 import { DEFAULT_SNAPSHOT_LOG_BYTES } from '../../src/node/worker/options.ts';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { Cluster, SMALL_SEGMENTS } from '../../src/tools/cluster/cluster.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { missing } from '../harness/missing.ts';
 import { budget } from '../harness/tier.ts';
@@ -36,7 +36,7 @@ const deadlineMillis = 120_000;
 /** Scales the cluster down for a small run. The default sizes are meant for many GiB. */
 const IN_PROPORTION = {
   scribes: 1,
-  initFlags: ['--segment-mebibytes', '16'],
+  format: SMALL_SEGMENTS,
   workerFlags: [
     ...['--snapshot-log-mib', '16', '--retain-log-mib', '0', '--retain-log-hours', '0'],
     ...['--flushing', JSON.stringify({ flushBytes: 2 * MIB, flushMillis: 2000 })],

@@ -10,13 +10,13 @@ import { encodeCommand } from '../../src/apps/kv/format.ts';
 import { freePorts } from '../../src/net/free-ports.ts';
 import { Client } from '../../src/node/client/client.ts';
 import type { Verdict } from '../../src/ops/operator/monitor/check.ts';
-import type { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { type Cluster, SMALL_SEGMENTS } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { LazyDisk, noLazyDisk } from '../../src/tools/cluster/lazy-disk.ts';
 import { Relay } from '../../src/tools/cluster/relay.ts';
 import { type ProcessOptions, ServerProcess } from '../../src/tools/cluster/server-process.ts';
 import { until } from '../../src/tools/cluster/until.ts';
-import { operate, succeed } from '../cli/program.ts';
+import { succeed } from '../cli/program.ts';
 import { createCluster, withCluster } from '../harness/cluster.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
 import { ROOT } from '../harness/root.ts';
@@ -81,20 +81,9 @@ class Planted {
     this.undoing(() => lazy.unmount());
     const parents: Readonly<Record<string, string>> = { a: memory, b: small.path, c: join(cluster.directory, 'lazy') };
     const format = async (place: (typeof cluster.scribes)[0]): Promise<void> => {
-      const directory = join(parents[place.id]!, place.id);
-      const flags = [
-        '--never-started',
-        '--only',
-        place.id,
-        '--dir',
-        directory,
-        '--segment-mebibytes',
-        '16',
-        '--allow-buffered',
-      ];
-      await operate(cluster, 'init', ...flags);
-      cpSync(join(place.directory, 'tls'), join(directory, 'tls'), { recursive: true });
-      place.directory = directory;
+      const tls = join(place.directory, 'tls');
+      await cluster.formatIn(place.id, join(parents[place.id]!, place.id), { ...SMALL_SEGMENTS, allowBuffered: true });
+      cpSync(tls, join(place.directory, 'tls'), { recursive: true });
     };
     await Promise.all(cluster.scribes.map(format));
     return { small, lazy };

@@ -19,6 +19,7 @@ import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { clusterFileIn, LocalCluster } from '../../src/tools/cluster/local-cluster.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { succeed } from '../cli/program.ts';
+import { formatCluster } from '../harness/formatted.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
 import { BUCKET, noS3Server, startS3Server, useEndpoint } from '../harness/s3-server.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
@@ -71,6 +72,11 @@ class Site {
     const scribes = SCRIBES.map((id) => ({ id, ...addresses(), directory: join(directory, id) }));
     const workers = ['w1', 'w2'].map((id) => ({ id, ...addresses(), redis: '', http: '' }));
     this.#layout = { directory, scribes, workers };
+  }
+
+  async format(): Promise<void> {
+    const { directory, scribes } = this.#layout;
+    await formatCluster(directory, Object.fromEntries(scribes.map(({ id, address }) => [id, address])));
   }
 
   init(...flags: string[]): ReturnType<typeof scriptorium> {
@@ -130,7 +136,7 @@ const settled = ({ clusterId, workers }: LocalCluster, bytes: number): Promise<W
   });
 
 async function fill(site: Site, archive: string): Promise<void> {
-  assert.equal((await site.init()).code, 0);
+  await site.format();
   const cluster = await site.start('--archive', archive, '--archive-tiering', 'on');
   const seconds = await write(cluster, 1, RECORDS);
   const { dataBlobBytes = 0, coldBytes = 0 } = logsStats(await settled(cluster, TOTAL))?.storage ?? {};

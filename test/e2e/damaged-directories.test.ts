@@ -7,11 +7,11 @@ import assert from 'node:assert/strict';
 import { cpSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import type { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { type Cluster, SMALL_SEGMENTS } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
-import { succeed } from '../cli/program.ts';
 import { startCluster } from '../harness/cluster.ts';
+import { formatCluster } from '../harness/formatted.ts';
 import { RedisClient } from '../harness/redis-client.ts';
 import { alter, type Inspection, inspect } from './inspection.ts';
 import { assertRefused, snapshot } from './refusals.ts';
@@ -60,7 +60,7 @@ describe('a scribe whose directory is wrong or damaged', () => {
     });
 
   before(async () => {
-    cluster = await startCluster({ workers: 1, initFlags: ['--segment-mebibytes', '16'] });
+    cluster = await startCluster({ workers: 1, format: SMALL_SEGMENTS });
     redis = await RedisClient.connect((await cluster.leader()).redis);
     await write(WRITES);
   });
@@ -92,7 +92,7 @@ describe('a scribe whose directory is wrong or damaged', () => {
       () => rmSync(directoryOf('a'), { recursive: true }),
       async () => {
         const other = join(cluster.directory, 'other');
-        await succeed('init', '--dir', other, '--scribe', `a=${address}`);
+        await formatCluster(other, { a: address });
         cpSync(join(other, 'a'), directoryOf('a'), { recursive: true });
         foreign = (await inspect(directoryOf('a'))).identity.clusterId;
         const own = (await inspect(`${directoryOf('a')}.kept`)).identity.clusterId;
@@ -200,7 +200,7 @@ describe('a cluster with bit rot on its disks', () => {
   };
 
   before(async () => {
-    cluster = await startCluster({ workers: 1, initFlags: ['--segment-mebibytes', '16'] });
+    cluster = await startCluster({ workers: 1, format: SMALL_SEGMENTS });
     const redis = await RedisClient.connect((await cluster.leader()).redis);
     const value = 'x'.repeat(VALUE_BYTES);
     for (let key = 0; key < VALUES; key += 1) assert.equal(await redis.call('SET', `key:${key}`, value), 'OK');
@@ -228,7 +228,7 @@ describe('a cluster with bit rot on its disks', () => {
     await kill(['b']);
     const { segments } = await inspect(directoryOf('b'));
     const file = join(directoryOf('b'), segments[0]!.name);
-    // An address in the configuration that `init` wrote.
+    // An address in the configuration that formatting wrote.
     const offset = readFileSync(file).indexOf('127.0.0.1');
     assert.ok(offset > 0);
     flipAt({ file, offset });

@@ -6,9 +6,10 @@ import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { encodeCommand } from '../../src/apps/kv/format.ts';
 import { Client } from '../../src/node/client/client.ts';
-import type { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { type Cluster, SMALL_SEGMENTS } from '../../src/tools/cluster/cluster.ts';
+import { ServerProcess } from '../../src/tools/cluster/server-process.ts';
 import { until } from '../../src/tools/cluster/until.ts';
-import { operate, succeed } from '../cli/program.ts';
+import { operate } from '../cli/program.ts';
 import { createCluster } from '../harness/cluster.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
 import { RedisClient } from '../harness/redis-client.ts';
@@ -22,7 +23,6 @@ const BALLAST_MEBIBYTES = 68;
 const VALUE_BYTES = 64 * 1024;
 /** More than a segment of 16 MiB. */
 const VALUES = 300;
-const SMALL_SEGMENTS = ['--segment-mebibytes', '16'];
 
 /** Calls `use` with a loop disk mounted beside the cluster's directories and unmounts it, whatever happens. */
 async function withDisk(cluster: Cluster, use: (disk: LoopDisk) => Promise<void>): Promise<void> {
@@ -40,11 +40,10 @@ async function withDisk(cluster: Cluster, use: (disk: LoopDisk) => Promise<void>
 describe('a scribe', () => {
   test('refuses tmpfs unless buffered I/O is allowed (S32)', async () => {
     const directory = temporaryDirectory('/dev/shm');
-    const init = ['init', '--dir', directory, '--scribe', 'a=127.0.0.1:7101', ...SMALL_SEGMENTS];
-    await assertRefused(init, { exit: 4, code: 'NO_DIRECT_IO', reason: /tmpfs.*allow buffered/ });
-    await succeed(...init, '--allow-buffered');
-    const scribe = ['scribe', '--dir', join(directory, 'a')];
-    await assertRefused(scribe, { exit: 4, code: 'NO_DIRECT_IO', reason: /tmpfs/ });
+    const node = ['node', '--dir', directory, '--segment-mebibytes', '16'];
+    await assertRefused(node, { exit: 4, code: 'NO_DIRECT_IO', reason: /tmpfs.*allow buffered/ });
+    await (await ServerProcess.start([...node, '--allow-buffered'])).stop();
+    await assertRefused(node, { exit: 4, code: 'NO_DIRECT_IO', reason: /tmpfs/ });
   });
 
   test('refuses a read-only disk (S33)', { skip: noLoopDisks() }, async () => {
@@ -52,13 +51,20 @@ describe('a scribe', () => {
     await cluster.endAfter(async () => {
       await withDisk(cluster, async (disk) => {
         const directory = join(disk.path, 'a');
-        const from = ['--cluster', cluster.clusterFile, '--never-started', '--only', 'a'];
-        await succeed('init', ...from, '--dir', directory, ...SMALL_SEGMENTS);
+        await cluster.formatIn('a', directory);
         disk.remountReadOnly();
         const { address } = cluster.scribes[0]!;
         const scribe = ['scribe', '--dir', directory, '--listen', address];
         await assertRefused(scribe, { exit: 4, code: 'READ_ONLY', reason: /a\b/ });
-        const another = ['init', ...from, '--dir', join(disk.path, 'b')];
+        const another = [
+          'scribe',
+          '--cluster',
+          cluster.clusterFile,
+          '--dir',
+          join(disk.path, 'b'),
+          '--listen',
+          address,
+        ];
         await assertRefused(another, { exit: 4, code: 'READ_ONLY', reason: /b\b/ });
       });
     });
@@ -67,22 +73,19 @@ describe('a scribe', () => {
   test('keeps serving reads while its disk is full, and catches up when space is freed (S27)', {
     skip: noLoopDisks(),
   }, async () => {
-    const cluster = await createCluster({ workers: 1, initFlags: SMALL_SEGMENTS });
+    const cluster = await createCluster({ workers: 1, format: SMALL_SEGMENTS });
     await cluster.endAfter(() => withDisk(cluster, (disk) => fillAndFree(cluster, disk)));
   });
 
   test('can still store a snapshot when the log has filled its disk', { skip: noLoopDisks() }, async () => {
     const workerFlags = ['--snapshot-log-mib', '0'];
-    const cluster = await createCluster({ scribes: 1, workers: 1, initFlags: SMALL_SEGMENTS, workerFlags });
+    const cluster = await createCluster({ scribes: 1, workers: 1, format: SMALL_SEGMENTS, workerFlags });
     await cluster.endAfter(() => withDisk(cluster, (disk) => fillWithLog(cluster, disk)));
   });
 });
 
 async function fillWithLog(cluster: Cluster, disk: LoopDisk): Promise<void> {
-  const directory = join(disk.path, 'a');
-  const from = ['--cluster', cluster.clusterFile, '--never-started', '--only', 'a'];
-  await succeed('init', ...from, '--dir', directory, ...SMALL_SEGMENTS);
-  cluster.scribes[0]!.directory = directory;
+  await cluster.formatIn('a', join(disk.path, 'a'));
   await cluster.startAll();
   await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
   const command = encodeCommand([Buffer.from('set'), Buffer.from('key'), Buffer.alloc(MEBIBYTE / 2)]);
@@ -107,10 +110,7 @@ async function reconnect(redis: RedisClient, worker: { redis: string }): Promise
 }
 
 async function fillAndFree(cluster: Cluster, disk: LoopDisk): Promise<void> {
-  const directory = join(disk.path, 'c');
-  const from = ['--cluster', cluster.clusterFile, '--never-started', '--only', 'c'];
-  await succeed('init', ...from, '--dir', directory, ...SMALL_SEGMENTS);
-  cluster.scribes[2]!.directory = directory;
+  await cluster.formatIn('c', join(disk.path, 'c'));
   const ballast = join(disk.path, 'ballast');
   writeFileSync(ballast, Buffer.alloc(BALLAST_MEBIBYTES * MEBIBYTE));
   await cluster.startAll();

@@ -4,7 +4,7 @@
  */
 
 import assert from 'node:assert/strict';
-import { cpSync, existsSync, rmSync } from 'node:fs';
+import { cpSync, existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { encodeCommand } from '../../src/apps/kv/format.ts';
@@ -20,6 +20,7 @@ import { Random } from '../../src/tools/stress/random.ts';
 import { ClientAccess } from '../../src/tools/stress/store-access.ts';
 import { operate } from '../cli/program.ts';
 import { createCluster, withCluster } from '../harness/cluster.ts';
+import { formatCluster } from '../harness/formatted.ts';
 import { RedisAccess } from './redis-access.ts';
 import { assertRefused, snapshot } from './refusals.ts';
 import { PacedLoad } from './survive.ts';
@@ -114,25 +115,6 @@ describe('the members of a running cluster', () => {
       });
     }));
 
-  test('P21 R26: `init` refuses to format a lost disk again under a uuid that the cluster remembers', () =>
-    withCluster({ workers: 1 }, async (cluster) => {
-      const lost = cluster.scribes[1]!;
-      await cluster.process('b').killHard();
-      rmSync(lost.directory, { recursive: true });
-      const again = [
-        'init',
-        '--cluster',
-        cluster.clusterFile,
-        '--never-started',
-        '--only',
-        'b',
-        '--dir',
-        lost.directory,
-      ];
-      await assertRefused(again, { exit: 1, code: 'CHANGE_REFUSED', reason: /--join.* `members replace --id b`/ });
-      assert.ok(!existsSync(lost.directory));
-    }));
-
   test('R26: unsafe changes of the members are refused', (context) =>
     withCluster({ workers: 1 }, async (cluster) => {
       const { clusterFile } = cluster;
@@ -144,18 +126,18 @@ describe('the members of a running cluster', () => {
         'scribe',
         '--dir',
         directory,
-        '--join',
+        '--cluster',
         clusterFile,
         '--id',
         'x',
         '--listen',
         c.address,
       ];
-      await context.test("`--join` refuses another scribe's directory, and leaves it unchanged", async () => {
+      await context.test("`scribe --cluster` refuses another scribe's directory, and leaves it unchanged", async () => {
         await assertRefused(join(c.directory), { exit: 3, code: 'WRONG_IDENTITY', reason: /scribe/ });
         assert.deepEqual(snapshot(c.directory), before);
       });
-      await context.test('`--join` refuses a directory that holds other files', async () => {
+      await context.test('`scribe --cluster` refuses a directory that holds other files', async () => {
         await assertRefused(join(cluster.directory), { exit: 3, code: 'NOT_EMPTY', reason: /empty/ });
       });
       await cluster.startScribe('c');
@@ -285,7 +267,7 @@ describe('scribes that have moved', () => {
       const second = await ServerProcess.start(copy);
       const strange = await createCluster({ scribes: 1, workers: 0 });
       try {
-        await scriptorium('init', '--dir', join(strange.directory, 'other'), '--scribe', `c=${known}`);
+        await formatCluster(join(strange.directory, 'other'), { c: known });
         const other = await ServerProcess.start(['scribe', '--dir', join(strange.directory, 'other', 'c')]);
         const refused = await moved(known);
         assert.notEqual(refused.code, 0, 'another cluster');

@@ -10,12 +10,11 @@ import { rmSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import type { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { type Cluster, SMALL_SEGMENTS } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { checkHistory } from '../../src/tools/stress/linearizability/check.ts';
 import { Random } from '../../src/tools/stress/random.ts';
-import { succeed } from '../cli/program.ts';
 import { createCluster } from '../harness/cluster.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
 import { budget, SOAK_MINUTES } from '../harness/tier.ts';
@@ -27,7 +26,6 @@ const RANDOM_FAULTS = budget(0, 8);
 const WRITES_BETWEEN = 100;
 /** A soak needs room for the log of a whole day. */
 const DISK_MEBIBYTES = budget(512, 32 * 1024);
-const SMALL_SEGMENTS = ['--segment-mebibytes', '16'];
 
 type Fault = (cluster: Cluster, random: Random, disk: LoopDisk) => Promise<void>;
 
@@ -88,13 +86,10 @@ test('a cluster under mixed faults loses no acknowledged write, and still stops 
   skip: noLoopDisks(),
 }, async (context) => {
   const end = Date.now() + (SOAK_MINUTES / 4) * 60_000;
-  const cluster = await createCluster({ initFlags: SMALL_SEGMENTS });
+  const cluster = await createCluster({ format: SMALL_SEGMENTS });
   const disk = LoopDisk.create(join(cluster.directory, 'c.disk'), DISK_MEBIBYTES);
   try {
-    const directory = join(disk.path, 'c');
-    const only = ['--cluster', cluster.clusterFile, '--never-started', '--only', 'c', '--dir', directory];
-    await succeed('init', ...only, ...SMALL_SEGMENTS);
-    cluster.scribes[2]!.directory = directory;
+    await cluster.formatIn('c', join(disk.path, 'c'));
     await cluster.startAll();
     await cluster.leader();
     let seed = budget(1, Date.now());

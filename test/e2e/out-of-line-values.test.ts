@@ -9,7 +9,7 @@ import { NAMED_LOGS, type NamedLog, NamedLogs } from '../../src/logs.ts';
 import type { DataBlobStore } from '../../src/net/rpc/data-blobs.ts';
 import type { BuiltInServiceFactory } from '../../src/node/worker/built-in-service.ts';
 import { planRecovery } from '../../src/ops/operator/offline/unsafe-recovery.ts';
-import type { Cluster, ClusterOptions } from '../../src/tools/cluster/cluster.ts';
+import { type Cluster, type ClusterOptions, SMALL_SEGMENTS } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { noLazyDisk } from '../../src/tools/cluster/lazy-disk.ts';
 import { until } from '../../src/tools/cluster/until.ts';
@@ -23,13 +23,13 @@ import { documentService, readDocument } from './documents/service.ts';
 const MIB = 2 ** 20;
 const LONG = { deadlineMillis: 120_000 };
 const DOCUMENTS = { module: new URL('./documents/machine.js', import.meta.url) };
-const SMALL_SEGMENTS = ['--segment-mebibytes', '16', '--allow-buffered'];
+const FORMAT = { ...SMALL_SEGMENTS, allowBuffered: true };
 /** Each record of 1 MiB has a data blob of its own. */
 const ONE_SCRIBE: ClusterOptions = {
   scribes: 1,
   workers: 1,
   machine: 'scriptorium/logs',
-  initFlags: SMALL_SEGMENTS,
+  format: FORMAT,
   scribeFlags: ['--allow-buffered'],
   workerFlags: ['--flushing', JSON.stringify({ flushBytes: MIB / 4, flushMillis: 500 })],
 };
@@ -197,18 +197,7 @@ test(
       const disk = LoopDisk.create(join(cluster.directory, 'disk'), 128);
       try {
         const directory = join(disk.path, 'a');
-        await succeed(
-          'init',
-          '--cluster',
-          cluster.clusterFile,
-          '--never-started',
-          '--only',
-          'a',
-          '--dir',
-          directory,
-          ...SMALL_SEGMENTS,
-        );
-        cluster.scribes[0] = { ...cluster.scribes[0]!, directory };
+        await cluster.formatIn('a', directory, FORMAT);
         await cluster.startAll();
         await using client = await connect(cluster);
         await client.ready(LONG);
@@ -231,7 +220,7 @@ test(
 );
 
 test('a wiped scribe fetches all out-of-line values under load, while every server stays below 512 MiB', (context) =>
-  withCluster({ workers: 1, machine: 'scriptorium/logs', initFlags: budget(SMALL_SEGMENTS, []) }, async (cluster) => {
+  withCluster({ workers: 1, machine: 'scriptorium/logs', format: budget<object>(FORMAT, {}) }, async (cluster) => {
     await using client = await connect(cluster);
     const logs = new NamedLogs(client, LONG);
     const old = ['w', 'x', 'y', 'z'].map((name) => logs.log(name));

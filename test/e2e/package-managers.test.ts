@@ -97,8 +97,7 @@ for (const manager of MANAGERS)
     test('names every library that the commands load, in its list of dependencies and in its SBOM', async () => {
       // The demo starts scribes and workers, puts load on them and stops them.
       scriptorium('demo');
-      // An address outside of this machine gets certificates.
-      scriptorium('init', '--dir', 'with-tls', '--scribe', 'a=db-1.example:7101');
+      scriptorium('certificate', 'init', '--dir', 'with-tls');
       const loaded = packagesIn(readFileSync(loadedFiles, 'utf8'));
       for (const name of ['@peculiar/x509', 'commander', 'hdr-histogram-js', 'node-gyp-build', 'pino'])
         assert.ok(loaded.has(name), `${name} was not loaded from node_modules`);

@@ -25,7 +25,7 @@ const members = (cluster: Cluster, ...args: readonly string[]) => operate(cluste
 
 describe('quorums that are not majorities', () => {
   test('P27 P30: with a commit quorum of 1, one scribe commits alone, but an election needs all three', () =>
-    withCluster({ workers: 2, initFlags: ONE_OF_THREE }, async (cluster) => {
+    withCluster({ workers: 2, quorums: { commit: 1, vote: 3 } }, async (cluster) => {
       assert.match(await members(cluster, 'list'), /^quorums: 1 of 3 commit, 3 elect \(by choice\)$/m);
       const workers = cluster.workers.map(({ address }) => address);
       await using client = await Client.connect({ workers });

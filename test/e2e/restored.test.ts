@@ -1,9 +1,11 @@
 /** Starts scribes on old copies of their directories, and tests that the cluster detects the lost entries. */
+
 import assert from 'node:assert/strict';
 import { cpSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { RecoveryPlan } from '../../src/ops/operator/offline/unsafe-recovery.ts';
+import { SMALL_SEGMENTS } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { succeed } from '../cli/program.ts';
@@ -62,7 +64,7 @@ test('S40 R31: the cluster halts when one scribe has committed entries that a ro
 
 const OPTIONS = {
   workers: 1,
-  initFlags: ['--segment-mebibytes', '16'],
+  format: SMALL_SEGMENTS,
   // Only the leader that received the acknowledgements knows that the entries are lost, so it must stay the leader.
   workerFlags: ['--election-timeout-millis', '3000'],
 };

@@ -190,7 +190,12 @@ describe('the npm package', () => {
       response.writeHead(isDown ? 503 : 200).end();
     }).listen(await rig.portOf('receiver'), '127.0.0.1');
     context.after(() => void receiver.close());
-    const args = ['worker.js', 'cluster.json', `${await rig.portOf('w')}`, `http://${await rig.addressOf('receiver')}`];
+    const args = [
+      'worker.js',
+      rig.contacts.scribes.join(),
+      `${await rig.portOf('w')}`,
+      `http://${await rig.addressOf('receiver')}`,
+    ];
     const first = await runWorker('w', ...args);
     for (const [name, afterMillis] of Object.entries({ never: 1e9, now: 0, soon: 100 }))
       await first.client.propose(Buffer.from(JSON.stringify({ text: name, afterMillis })), LONG);

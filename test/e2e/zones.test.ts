@@ -32,7 +32,7 @@ test('a spare replaces a dead scribe, and the cluster then survives the loss of 
       directory: `${cluster.directory}/d`,
     });
     for (const id of ['a', 'b', 'c']) await cluster.startScribe(id, ['--zone', ZONES[id] as string]);
-    await cluster.startScribe('d', ['--zone', 'z', '--join', cluster.clusterFile, '--id', 'd']);
+    await cluster.startScribe('d', ['--zone', 'z', '--cluster', cluster.clusterFile, '--id', 'd']);
     await cluster.startWorker('w1');
     await cluster.leader();
     assert.match((await run('check')).stdout, /all workers are in zone x/);

@@ -9,18 +9,18 @@
 import { basename } from 'node:path';
 import type { TestContext } from 'node:test';
 import type { Rig, RigOptions } from '../../src/apps/testing/rig.ts';
-import { Cluster, type ClusterOptions } from '../../src/tools/cluster/cluster.ts';
+import { Cluster, type ClusterOptions, SMALL_SEGMENTS } from '../../src/tools/cluster/cluster.ts';
 import { UWS_DOES_NOT_LOAD } from '../net/links/uws-skip.ts';
 import { budget } from './tier.ts';
 
 let turn = basename(process.argv[1] ?? '').length + budget(0, 1);
 
 /** Segments are small outside of a soak, because each scribe fills its first segments with zeros. */
-const SEGMENT_FLAGS = budget(['--segment-mebibytes', '16'], []);
+const FORMAT = budget<object>(SMALL_SEGMENTS, {});
 
 /** Returns the options with the next transport of the rotation. */
 function inTurn(given: ClusterOptions): ClusterOptions {
-  const options = { initFlags: SEGMENT_FLAGS, ...given };
+  const options = { format: FORMAT, ...given };
   const transport = ['ws', 'auto', options.tls === true || UWS_DOES_NOT_LOAD ? 'ws' : 'uws', 'auto'][turn++ % 4]!;
   return transport === 'auto' ? options : { ...options, flags: ['--transport', transport, ...(options.flags ?? [])] };
 }

@@ -20,7 +20,7 @@ export class Invariants {
   readonly #localStates: LocalStates;
   /** Caches for pairs of logs whether they match: entries with the same index and term are the same entry. */
   readonly #matching = new Map<number, boolean>();
-  /** The node that `init` wrote, chosen from the start. */
+  /** The node that formatting wrote, chosen from the start. */
   readonly #first: number;
 
   /** For each local state, the number of its view: the part of the state that the invariants read. */

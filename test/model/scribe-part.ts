@@ -91,7 +91,7 @@ function start(setting: Setting, slot: number, disk: Disk, now: number): OpenScr
   return core;
 }
 
-/** A scribe on the disk that `init` wrote, or on a blank one. */
+/** A scribe on the disk that formatting wrote, or on a blank one. */
 export function newScribe(setting: Setting, slot: number, tip: number): ScribePart {
   const disk = { term: tip === 0 ? 0 : setting.nodes.at(tip).term, votedFor: null, tip, commit: 0 };
   const part: ScribePart = {

@@ -84,7 +84,7 @@ export class Setting {
     return configuration;
   }
 
-  /** Returns the configuration of the first `count` scribes, as `init` writes it. */
+  /** Returns the configuration of the first `count` scribes, as formatting writes it. */
   members(count: number): Configuration {
     const scribes = Array.from({ length: count }, (_, at) => {
       const name = scribeName(at);

@@ -15,7 +15,7 @@ const MAX_DELIVERIES = 2000;
 export class Stage {
   readonly setting: Setting;
   readonly members: number;
-  /** The node that `init` wrote. */
+  /** The node that formatting wrote. */
   readonly first: number;
   readonly parts: Part[] = [];
   /** The envelopes in flight, by the slot that sent them. */

@@ -2,6 +2,7 @@
  * Runs a journal on file systems and kernels that lack a feature, and a scribe whose network address appears late.
  * Most tests need root.
  */
+
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -10,7 +11,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { type TestContext, test } from 'node:test';
 import { PROGRAM } from '../../src/tools/cluster/server-process.ts';
-import { succeed } from '../cli/program.ts';
+import { formatCluster } from '../harness/formatted.ts';
 import { noLoopDisks } from '../harness/loop-disk.ts';
 import { missing } from '../harness/missing.ts';
 import { mount } from '../harness/mount.ts';
@@ -71,7 +72,7 @@ for (const [call, error] of [
 
 test('a scribe waits until the host has its address, and then listens', AS_ROOT, async (context) => {
   const data = temporaryDirectory();
-  await succeed('init', '--dir', data, '--scribe', 'a=127.0.0.1:7101');
+  await formatCluster(data, { a: '127.0.0.1:7101' });
   const flags = ['--dir', join(data, 'a'), '--listen', '192.0.2.1:7101', '--insecure'];
   // While no interface at all is up, Linux lets a program listen at any address.
   const alone = ['--net', 'sh', '-c', 'ip link set lo up && exec "$0" "$@"'];

@@ -66,7 +66,7 @@ export class World {
     });
     const { quorums } = this.plan;
     const configuration: Configuration = quorums === null ? { scribes: members } : { scribes: members, quorums };
-    // What `init` writes on every disk: the configuration as entry 1, of term 1.
+    // What formatting writes on every disk: the configuration as entry 1, of term 1.
     const first = this.tree.grow(
       encodeConfigurationBatch({ term: 1, firstIndex: 1, timestampMillis: 0 }, configuration),
       null,

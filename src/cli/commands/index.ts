@@ -29,10 +29,6 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
       summary: 'build a state machine in advance, for an application that is itself bundled',
       command: async () => (await import('./run/build.ts')).build,
     },
-    init: {
-      summary: 'create the files of a new cluster, or of one of its scribes',
-      command: async () => (await import('./run/init.ts')).init,
-    },
     scribe: {
       summary: 'run a scribe, which stores a copy of the log and votes',
       command: async () => (await import('./run/scribe.ts')).scribe,
@@ -156,6 +152,10 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
     },
   },
   'Rescue:': {
+    init: {
+      summary: 'restore a cluster from an archive or an export',
+      command: async () => (await import('./rescue/init.ts')).init,
+    },
     repair: {
       summary: 'show how to repair a damaged directory; --apply repairs it',
       command: async () => (await import('./rescue/repair.ts')).repair,

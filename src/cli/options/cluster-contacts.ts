@@ -1,15 +1,17 @@
 /**
  * The options that tell commands such as `status` and `log` where a running cluster is, and the functions that turn
- * these options into addresses and credentials. A cluster is named by a cluster file, by peers and a secret, or by
- * addresses.
+ * these options into addresses and credentials. A cluster is named by its peers or by a cluster file (`clusterOptions`).
+ * These commands can also do with the addresses of workers alone.
  */
 
-import { existsSync } from 'node:fs';
-import { dirname } from 'node:path';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { expandNames } from '../../net/name-lookup.ts';
 import { ANYBODY, firstCluster } from '../../net/rpc/status-queries.ts';
 import { openSecurity } from '../../net/security.ts';
+import type { Secret } from '../../net/tls/secret.ts';
 import { tunnels } from '../../net/tunnels.ts';
 import type { Contacts } from '../../ops/operator/control/members.ts';
 import { type ClusterFile, contactsOf } from '../../ops/operator/files/cluster-file.ts';
@@ -19,51 +21,34 @@ import {
   type ClusterStatus,
   ClusterWatch,
 } from '../../ops/operator/monitor/cluster-status.ts';
-import { addresses, filePath, type Settings } from './options.ts';
-import {
-  accessOptions,
-  type ClusterAccess,
-  DEFAULT_CLUSTER_FILE,
-  findCertificates,
-  isClusterGiven,
-  readCluster,
-} from './shared.ts';
-
-/** Where `fleet up` writes the cluster file by default. A fleet is a cluster that `fleet up` has installed over ssh. */
-export const FLEET_CLUSTER_FILE = './fleet/cluster.json';
+import { addresses } from './options.ts';
+import { type ClusterAccess, clusterOptions, findCertificates, isClusterGiven, readCluster } from './shared.ts';
 
 export const clusterContacts = {
-  cluster: filePath({
-    description: `Cluster file, which lists the scribes; by default ${DEFAULT_CLUSTER_FILE} if no address is given.`,
-  }),
-  scribes: addresses({ description: 'Addresses of scribes to ask, if there is no cluster file.' }),
+  ...clusterOptions,
   workers: addresses({ description: 'Addresses of workers to ask, in addition to those that the scribes know.' }),
-  ...accessOptions,
 };
+
+/** The lifetime of a temporary certificate. The longest run of `bench`, `tune` or `stress` takes a day. */
+const TEMPORARY_DAYS = 2;
 
 interface Known {
   readonly contacts: ClusterContacts;
-  /** The cluster file; null if addresses were given instead. */
+  /** The cluster file; null if only the addresses of workers were given. */
   readonly file: ClusterFile | null;
+  readonly secret?: Secret | undefined;
 }
 
 /** Returns the addresses and credentials for the cluster that the options name, by default `./data/cluster.json`. */
-export async function contactsIn(settings: ClusterAccess & Pick<Contacts, 'scribes' | 'workers'>): Promise<Known> {
+export async function contactsIn(settings: ClusterAccess & Pick<Contacts, 'workers'>): Promise<Known> {
   const { tls } = settings;
-  const scribes = await expandNames(settings.scribes);
   const workers = await expandNames(settings.workers);
-  if (!isClusterGiven(settings) && scribes.length + workers.length > 0) {
+  if (!isClusterGiven(settings) && workers.length > 0) {
     const security = tls === undefined ? undefined : (await openSecurity(tls)).security;
-    return { contacts: { access: firstCluster(security), scribes, workers }, file: null };
+    return { contacts: { access: firstCluster(security), scribes: [], workers }, file: null };
   }
-  if (!isClusterGiven(settings) && !existsSync(DEFAULT_CLUSTER_FILE)) {
-    const remedy = existsSync(FLEET_CLUSTER_FILE)
-      ? `to reach the fleet, add --cluster ${FLEET_CLUSTER_FILE}`
-      : 'add --cluster DIR/cluster.json, where DIR is the --dir of `dev` or `init`, or add --peers and --secret-file';
-    throw new ScriptoriumError('BAD_OPTION', `there is no ${DEFAULT_CLUSTER_FILE}; ${remedy}`);
-  }
-  const { file, access } = await readCluster(settings);
-  return { contacts: { access, scribes: [...contactsOf(file), ...scribes], workers }, file };
+  const { file, access, secret } = await readCluster(settings);
+  return { contacts: { access, scribes: contactsOf(file), workers }, file, secret };
 }
 
 /**
@@ -89,11 +74,24 @@ export function assertReached({ scribes, workers, brokenLinks }: ClusterStatus):
  * any. `bench`, `tune` and `stress` need that directory to connect clients of their own.
  */
 export async function reachCluster(
-  settings: Pick<Settings<typeof clusterContacts>, 'cluster' | 'workers' | 'tls'>,
+  settings: ClusterAccess & Pick<Contacts, 'workers'>,
 ): Promise<{ readonly contacts: Contacts; readonly tls: string | undefined }> {
-  const { contacts } = await contactsIn({ ...settings, scribes: [] });
+  const { contacts, secret } = await contactsIn(settings);
   assertReached(await new ClusterWatch().poll(contacts));
   const { access = ANYBODY, ...addressed } = contacts;
-  const certificates = findCertificates(settings.tls, settings.cluster && dirname(settings.cluster));
+  const certificates =
+    secret === undefined
+      ? findCertificates(settings.tls, settings.cluster && dirname(settings.cluster))
+      : await temporaryCertificate(secret, access.clusterId);
   return { contacts: { ...access, ...addressed }, tls: certificates ?? undefined };
+}
+
+/** Writes an operator's certificate into a private directory that is removed at exit, and returns the directory. */
+async function temporaryCertificate(secret: Secret, clusterId: string): Promise<string> {
+  const { writeCertificate } = await import('../../ops/operator/pki/certificates.ts');
+  const directory = mkdtempSync(join(tmpdir(), 'scriptorium-tls-'));
+  process.once('exit', () => rmSync(directory, { recursive: true, force: true }));
+  const name = { clusterId, role: 'admin', id: 'operator' } as const;
+  await writeCertificate(directory, await secret.issue({ name, hosts: [], days: TEMPORARY_DAYS }));
+  return directory;
 }

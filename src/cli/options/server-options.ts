@@ -12,8 +12,8 @@ import {
 } from '../../core/timing.ts';
 import { openSecurity, type Security } from '../../net/security.ts';
 import { keepOwnCertificate } from '../../ops/operator/pki/own-certificate.ts';
-import { addresses, badOption, identifier, integer, type Option, refuse, type Settings, toggle } from './options.ts';
-import { findCertificates, tls } from './shared.ts';
+import { addresses, badOption, identifier, integer, type Option, refuse, toggle } from './options.ts';
+import { findCertificates } from './shared.ts';
 
 export const zone = identifier({
   description: 'Zone of this server: a label for servers that can fail together, such as a rack.',
@@ -24,7 +24,7 @@ export const placementOptions = {
   zone,
   leaderZone: identifier({ description: 'Preferred zone for the leader.' }),
   spares: addresses({
-    description: 'Blank scribes, started with `scribe --join`, that replace dead scribes automatically.',
+    description: 'Blank scribes, started with `scribe --spare`, that replace dead scribes automatically.',
   }),
   replaceAfterSeconds: integer({
     description: 'How long a scribe must be dead before one of --spares replaces it.',
@@ -73,16 +73,12 @@ export const heartbeatMillis = integer({
   unit: 'milliseconds',
 });
 
-/** The options that say how a server protects its ports. */
-export const securityOptions = {
-  tls,
-  insecure: toggle({
-    description: 'Run without certificates, and accept connections from every host that can reach the port.',
-  }),
-};
+export const insecure = toggle({
+  description: 'Run without certificates, and accept connections from every host that can reach the port.',
+});
 
 /**
- * Loads the TLS credentials of a server, if it has any. Throws BAD_OPTION if the cluster requires certificates and this
+ * Loads the TLS credentials of a server that was given a cluster file, if it has any. Throws BAD_OPTION if the cluster requires certificates and this
  * server has none.
  *
  * @param home - The server's own directory beside the cluster file, such as `data/a`. Without `--tls`, the certificate
@@ -90,7 +86,7 @@ export const securityOptions = {
  * @param options.command - The shell command that makes a certificate for this server. The error message quotes it.
  */
 export async function securityOf(
-  settings: Settings<typeof securityOptions>,
+  settings: { readonly tls: string | undefined; readonly insecure: boolean },
   home: string | undefined,
   { log, command }: { readonly log: Logger; readonly command: string },
 ): Promise<Security> {

@@ -4,11 +4,12 @@ import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { type Access, openSecurity } from '../../net/security.ts';
+import type { Secret } from '../../net/tls/secret.ts';
 import type { Contacts } from '../../ops/operator/control/members.ts';
 import { type ClusterFile, contactsOf, readClusterFile } from '../../ops/operator/files/cluster-file.ts';
 import { note, printable } from '../output.ts';
-import { address, addresses, badOption, choice, directoryPath, filePath, integer, toggle } from './options.ts';
-import { peerOptions, peersIn } from './peer-options.ts';
+import { address, addresses, badOption, choice, filePath, integer, toggle } from './options.ts';
+import { peerOptions } from './peer-options.ts';
 
 export const transport = choice({
   description: 'Network library. auto: native code for replication, and ws for the rest. uws needs uWebSockets.js.',
@@ -42,29 +43,36 @@ export const allowBuffered = toggle({
   description: 'If the file system does not support O_DIRECT, use buffered writes and fdatasync instead of failing.',
 });
 
+export const segmentMebibytes = integer({
+  description: 'Size of a journal segment file, when a blank directory is formatted.',
+  defaultValue: 64,
+  minimum: 16,
+  maximum: 1024,
+  unit: 'MiB',
+});
+
 export const json = toggle({ description: 'Print JSON for scripts.' });
 
+/** The cluster file of a command that needs a cluster and was given none. `dev` writes it there by default. */
 export const DEFAULT_CLUSTER_FILE = './data/cluster.json';
+/** Where `fleet up` writes the cluster file by default. A fleet is a cluster that `fleet up` has installed over ssh. */
+export const FLEET_CLUSTER_FILE = './fleet/cluster.json';
 
-export const cluster = filePath({ description: 'Cluster file.', defaultValue: DEFAULT_CLUSTER_FILE });
+/**
+ * The two ways in which every command names a cluster: `--peers`, with `--secret-file` or `--tls` unless the cluster has
+ * no certificates, or `--cluster`.
+ */
+export const clusterOptions = {
+  ...peerOptions,
+  cluster: filePath({
+    description:
+      'Cluster file, in place of --peers, as `dev`, a lone node, `fleet up` and `certificate from-secret` write it.',
+  }),
+};
 
 export const workers = addresses({
-  description: 'Addresses of workers to ask, in case no scribe in the cluster file answers.',
+  description: 'Addresses of workers to ask, in case no scribe answers.',
 });
-
-export const tls = directoryPath({
-  description: 'Directory with tls.key, tls.crt and ca.crt; by default `tls` beside the cluster file, if it exists.',
-});
-
-/** The options with which a command authenticates to a cluster: a certificate, or the peers and their shared secret. */
-export const accessOptions = {
-  tls,
-  peers: addresses({
-    description: 'Addresses of any nodes or scribes, in place of a cluster file; requires --secret-file.',
-  }),
-  secretFile: peerOptions.secretFile,
-  previousSecretFile: peerOptions.previousSecretFile,
-};
 
 /**
  * Returns the directory with the certificates, or null if there is none.
@@ -88,22 +96,47 @@ export interface ClusterAccess {
 export const isClusterGiven = ({ cluster: file, peers = [], secretFile }: ClusterAccess): boolean =>
   (file ?? peers[0] ?? secretFile) !== undefined;
 
+/** Returns whether the cluster is named by its peers. Throws BAD_OPTION if the two ways to name a cluster are mixed. */
+export function isByPeers(settings: ClusterAccess): boolean {
+  const { cluster: file, peers = [], secretFile, previousSecretFile, tls } = settings;
+  if (secretFile === undefined && previousSecretFile !== undefined)
+    throw badOption('--previous-secret-file needs --secret-file');
+  if (peers.length > 0 && file !== undefined) throw badOption('--cluster cannot be combined with --peers');
+  if (secretFile !== undefined && tls !== undefined) throw badOption('--secret-file cannot be combined with --tls');
+  if (secretFile !== undefined && peers.length === 0) throw badOption('--secret-file requires --peers');
+  return peers.length > 0;
+}
+
+/** Reads `--secret-file` and `--previous-secret-file`. Returns undefined if there is no secret. */
+async function readSecret({ secretFile, previousSecretFile }: ClusterAccess): Promise<Secret | undefined> {
+  if (secretFile === undefined) return undefined;
+  return await (await import('../../net/tls/secret.ts')).Secret.read(secretFile, previousSecretFile);
+}
+
+interface Reached {
+  readonly file: ClusterFile;
+  readonly access: Access;
+  /** The secret in `--secret-file`, if that option is given. */
+  readonly secret?: Secret | undefined;
+}
+
 /**
  * Returns the contents of the cluster file, and the credentials for the cluster. With `--peers` there is no such file,
  * so the same information is fetched from the peers. The credentials stay open until the process exits.
  */
-export async function readCluster(settings: ClusterAccess): Promise<{ file: ClusterFile; access: Access }> {
-  const { cluster: path = DEFAULT_CLUSTER_FILE, tls, peers = [], secretFile, previousSecretFile } = settings;
-  const given = peersIn({ peers, secretFile, previousSecretFile, tls, cluster: path !== DEFAULT_CLUSTER_FILE }, [
-    'cluster',
-    'tls',
-  ]);
-  if (given !== null)
-    return (await import('../../ops/bootstrap/reach-cluster.ts')).askForCluster(
-      peers,
-      given.secretFile,
-      previousSecretFile,
-    );
+export async function readCluster(settings: ClusterAccess): Promise<Reached> {
+  const { cluster: path = DEFAULT_CLUSTER_FILE, tls, peers = [] } = settings;
+  if (isByPeers(settings)) {
+    const secret = await readSecret(settings);
+    const { askForCluster } = await import('../../ops/bootstrap/reach-cluster.ts');
+    return { secret, ...(await askForCluster(peers, secret ?? (await openSecurity(tls)).security)) };
+  }
+  if (settings.cluster === undefined && !existsSync(path)) {
+    const remedy = existsSync(FLEET_CLUSTER_FILE)
+      ? `to reach the fleet, add --cluster ${FLEET_CLUSTER_FILE}`
+      : 'add --peers, with --secret-file or --tls, or add --cluster DIR/cluster.json, where DIR is the --dir of `dev`';
+    throw badOption(`there is no ${path}; ${remedy}`);
+  }
   const file = await readClusterFile(path);
   // A cluster that `fleet up` has installed may be reachable only through ssh tunnels.
   if (existsSync(join(dirname(path), 'fleet.json')))
@@ -116,8 +149,6 @@ export async function readCluster(settings: ClusterAccess): Promise<{ file: Clus
   security.credentials?.checkCluster(clusterId);
   return { file, access: { clusterId, security } };
 }
-
-export const readAccess = async (settings: ClusterAccess): Promise<Access> => (await readCluster(settings)).access;
 
 /** Returns where the servers of a cluster may be found: the scribes in its file, and workers that the user named. */
 export async function readContacts(settings: ClusterAccess, named: readonly string[] = []): Promise<Contacts> {

@@ -102,10 +102,13 @@ export interface WorkerOverrides {
    * @defaultValue those of this process
    */
   readonly execArgv?: readonly string[];
+  /** Called when the worker has stopped, so that the caller can release what it has opened for the worker. */
+  onStopped?(): void;
 }
 
 /** The arguments of the constructor of `WorkerNode`, as `launch` prepares them. */
 interface WorkerParts {
+  readonly onStopped: WorkerOverrides['onStopped'];
   readonly options: WorkerSettings & Pick<WorkerIncarnationOptions, 'serviceTable'>;
   readonly transport: Transport;
   readonly opened: OpenedSecurity;
@@ -137,6 +140,7 @@ export class WorkerNode implements LogService {
    */
   readonly alarms: Alarms;
   readonly #releaseSecurity: () => void;
+  readonly #onStopped: WorkerOverrides['onStopped'];
   readonly #transport: Transport;
   readonly #log: Logger;
   /** The batch limits in force. All incarnations share this object, so a change takes effect immediately. */
@@ -183,11 +187,12 @@ export class WorkerNode implements LogService {
   /** The next incarnation must start from a snapshot that covers this index. 0 if there is no such requirement. */
   #needs: Index = 0;
 
-  private constructor({ options, transport, opened: { security, release }, clock }: WorkerParts) {
+  private constructor({ options, transport, opened: { security, release }, clock, onStopped }: WorkerParts) {
     this.#options = options;
     this.#access = { clusterId: options.clusterId, security, zone: options.zone };
     this.security = security;
     this.#releaseSecurity = release;
+    this.#onStopped = onStopped;
     this.#contacts = options.scribes;
     this.#transport = transport;
     this.#proposals = proposalLimits(options);
@@ -230,7 +235,7 @@ export class WorkerNode implements LogService {
   static async launch(
     builtIn: WorkerIncarnationOptions['serviceTable'],
     options: WorkerSettings,
-    { clock = systemClock, bundle, execArgv }: WorkerOverrides = {},
+    { clock = systemClock, bundle, execArgv, onStopped }: WorkerOverrides = {},
   ): Promise<WorkerNode> {
     workerTiming(options); // throws now for invalid options; the core would notice them only when a scribe answers
     checkServerRuntime();
@@ -252,7 +257,8 @@ export class WorkerNode implements LogService {
             services: Object.keys(serviceTable),
             library: await CodeLibrary.open({ ...given, bundle }),
           };
-      const node = new WorkerNode({ options: { ...options, machine, serviceTable }, transport, opened, clock });
+      const parts = { options: { ...options, machine, serviceTable }, transport, opened, clock, onStopped };
+      const node = new WorkerNode(parts);
       await node.#startIncarnation();
       node.#removeAssertionHandler = onAssertionFailure((error) => node.#assertionFailed(error));
       node.#readiness.start();
@@ -482,6 +488,7 @@ export class WorkerNode implements LogService {
     this.#calls.rejectAll('the worker was stopped');
     await this.#forwarding.close();
     this.#releaseSecurity();
+    this.#onStopped?.();
   }
 
   [Symbol.asyncDispose](): Promise<void> {

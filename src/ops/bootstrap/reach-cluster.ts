@@ -1,4 +1,4 @@
-/** Lets the command line reach a cluster without a cluster file, from only the secret and some scribes' addresses. */
+/** Lets the command line reach a cluster without a cluster file, from only some scribes' addresses. */
 
 import { systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -6,8 +6,8 @@ import { silentLogger } from '../../base/log.ts';
 import { MAX_SCRIBES } from '../../core/limits.ts';
 import { expandNames } from '../../net/name-lookup.ts';
 import { askEach, refusalAmong, scribesAmong } from '../../net/rpc/status-queries.ts';
-import type { Access } from '../../net/security.ts';
-import { Secret } from '../../net/tls/secret.ts';
+import type { Access, Security } from '../../net/security.ts';
+import type { Secret } from '../../net/tls/secret.ts';
 import { newestAmong } from '../operator/control/members.ts';
 import type { ClusterFile } from '../operator/files/cluster-file.ts';
 import { clusterAmong, describe } from './forming.ts';
@@ -15,14 +15,16 @@ import { ask, NO_CLUSTER } from './peer-query.ts';
 import { peersAt } from './peers.ts';
 
 /**
- * Queries the peers once. Returns the secret, a cluster file built from the peers' answers, and an `access` for
- * connecting to the cluster as an admin. Rejects with UNREACHABLE if no peer answers as a member of a cluster, or if
+ * Queries the peers once. Returns a cluster file built from the peers' answers, and an `access` for
+ * connecting to the cluster: as an admin if `trust` is a secret, and otherwise with the given TLS settings.
+ * Rejects with UNREACHABLE if no peer answers as a member of a cluster, or if
  * the peers belong to different clusters.
  */
-export async function askForCluster(peers: readonly string[], secretFile: string, previousSecretFile?: string) {
-  const secret = await Secret.read(secretFile, previousSecretFile);
-  const securityIn = (clusterId: string) =>
-    secret.securityOf({ clusterId, role: 'admin', id: 'operator' }, [], silentLogger);
+export async function askForCluster(peers: readonly string[], trust: Secret | Security) {
+  const securityIn = async (clusterId: string): Promise<Security> =>
+    'securityOf' in trust
+      ? await trust.securityOf({ clusterId, role: 'admin', id: 'operator' }, [], silentLogger)
+      : trust;
   const asking = await securityIn(NO_CLUSTER);
   const addresses = (await expandNames(peers)).slice(0, MAX_SCRIBES);
   const answers = await Promise.all(peersAt(addresses, '--peers').map((peer) => ask(peer, asking)));
@@ -39,5 +41,5 @@ export async function askForCluster(peers: readonly string[], secretFile: string
   const waiting = met.map(({ address, status: { scribeId, storageUuid } }) => ({ scribeId, storageUuid, address }));
   const scribes = members.length > 0 ? members : waiting;
   const file: ClusterFile = { schema: 1, clusterId, createdMillis: systemClock.wallMillis(), scribes, contacts: peers };
-  return { secret, file, access };
+  return { file, access };
 }

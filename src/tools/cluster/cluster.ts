@@ -14,8 +14,16 @@
 import { rmSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import type { Quorums } from '../../core/types.ts';
 import { freePorts } from '../../net/free-ports.ts';
-import { readClusterFile } from '../../ops/operator/files/cluster-file.ts';
+import {
+  createCluster,
+  type FormatOptions,
+  formatScribe,
+  readClusterFile,
+} from '../../ops/operator/files/cluster-file.ts';
+import { makeCluster } from '../../ops/operator/offline/new-cluster.ts';
+import { certifyCluster } from '../../ops/operator/pki/certificates.ts';
 import { mustRun, scriptorium } from './command.ts';
 import { type DiskCondition, LazyDisk, NORMAL_SYNC_MILLIS } from './lazy-disk.ts';
 import {
@@ -45,8 +53,14 @@ export interface ClusterOptions extends Omit<ServerOptions, 'machine' | 'foregro
   readonly machine?: string | ((directory: string) => string);
   /** Whether all servers have certificates. */
   readonly tls?: boolean;
-  /** Further flags for `init`. */
-  readonly initFlags?: readonly string[];
+  /** How the scribes' directories are formatted. */
+  readonly format?: FormatOptions;
+  /** The first quorum sizes of an empty cluster. Default: majorities. */
+  readonly quorums?: Quorums;
+  /** Restores the cluster from an archive: the flags for `init`, which begin with `--from`. */
+  readonly restore?: readonly string[];
+  /** Replaces the step that makes the cluster file, the scribes' directories and their certificates. */
+  make?(layout: Omit<Layout, 'clusterId'>): Promise<void>;
   /**
    * `true` puts a relay in front of each scribe, so that workers can be cut off from the scribes. `'all'` also puts a
    * relay in front of each worker.
@@ -91,6 +105,36 @@ async function layOut(directory: string, options: ClusterOptions): Promise<Omit<
   };
 }
 
+/** The smallest segments. A scribe fills its first segments with zeros, so small segments make it start sooner. */
+export const SMALL_SEGMENTS = { segmentBytes: 16 * 1024 * 1024 } as const;
+
+/** Returns the flags that tell `init` the scribes of a layout, and where their directories go. */
+export const initFlagsOf = ({ directory, scribes }: Omit<Layout, 'clusterId'>): string[] => [
+  ...['--dir', directory],
+  ...scribes.flatMap(({ id, address }) => ['--scribe', `${id}=${address}`]),
+];
+
+/**
+ * Makes the cluster file, the scribes' directories and their certificates. An empty cluster is formatted in this
+ * process, so that a test can start any of its scribes alone, under a short name. Peers would wait for each other.
+ */
+async function makeFiles(layout: Omit<Layout, 'clusterId'>, options: ClusterOptions): Promise<void> {
+  const { tls = false, format = {}, quorums, restore } = options;
+  const { directory, scribes } = layout;
+  if (restore !== undefined) {
+    const flags = [
+      ...(format.segmentBytes === undefined ? [] : ['--segment-mebibytes', `${format.segmentBytes / 2 ** 20}`]),
+      ...(format.allowBuffered === true ? ['--allow-buffered'] : []),
+      ...(tls ? ['--certificates'] : []),
+    ];
+    return await mustRun(['init', ...restore, ...initFlagsOf(layout), ...flags], options.program);
+  }
+  const members = scribes.map(({ id, address }) => ({ scribeId: id, address }));
+  const file = createCluster(members, quorums);
+  await makeCluster(directory, file, format);
+  if (tls) await certifyCluster(file, directory, join(directory, 'ca'));
+}
+
 export class Cluster extends LocalCluster {
   /** The directory for the modules of the state machine. */
   readonly machineDirectory: string;
@@ -116,12 +160,10 @@ export class Cluster extends LocalCluster {
 
   /** Creates the directories and certificates of a cluster and starts its relays, but starts no server. */
   static async create(options: ClusterOptions = {}): Promise<Cluster> {
-    const { tls = false, initFlags = [] } = options;
+    const { tls = false, make = makeFiles } = options;
     const { scratch, directory, disk } = await makeHome(options);
     const layout = await layOut(directory, options);
-    const scribes = layout.scribes.flatMap(({ id, address }) => ['--scribe', `${id}=${address}`]);
-    const flags = [...scribes, ...(tls ? ['--certificates'] : []), ...initFlags];
-    await mustRun(['init', '--dir', directory, ...flags], options.program);
+    await make(layout, options);
     const { clusterId } = await readClusterFile(clusterFileIn(directory));
     const cluster = new Cluster({ clusterId, ...layout }, options, scratch, disk);
     if (tls) for (const { id } of cluster.workers) await cluster.certify('worker', id);
@@ -167,6 +209,12 @@ export class Cluster extends LocalCluster {
     return directory;
   }
 
+  /** Moves a scribe that has never run to another disk, by formatting `directory` for it. */
+  async formatIn(id: string, directory: string, format: FormatOptions = SMALL_SEGMENTS): Promise<void> {
+    await formatScribe(await readClusterFile(this.clusterFile), id, directory, format);
+    this.scribes.find((place) => place.id === id)!.directory = directory;
+  }
+
   /** How many times `startNonVoter` has started a scribe on a blank directory. */
   get nonVoters(): number {
     return this.#nonVoters;
@@ -194,7 +242,7 @@ export class Cluster extends LocalCluster {
     const known = this.scribes.findIndex((one) => one.id === id);
     this.scribes.splice(known < 0 ? this.scribes.length : known, known < 0 ? 0 : 1, place);
     if (this.tls !== undefined) await this.certify('scribe', id, place.directory);
-    await this.startScribe(id, ['--join', this.clusterFile, '--id', id]);
+    await this.startScribe(id, ['--cluster', this.clusterFile, '--id', id]);
     return place;
   }
 

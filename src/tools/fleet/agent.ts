@@ -35,6 +35,8 @@ export interface Questions {
    * history of earlier clusters, the operator must confirm each of them by its id. `confirmed` has those ids.
    */
   emptyStart(question: { readonly url: string; readonly confirmed: readonly string[] }): Promise<string | null>;
+  /** Formats this host's scribe as a first member of the new, empty cluster. No server may have run before. */
+  format(question: ScribeLocation): Promise<null>;
   /** Creates this host's scribe from an archive. Meanwhile, prints lines that begin with the word `progress`. */
   restore(question: {
     readonly url: string;

@@ -52,10 +52,8 @@ function commandLineOf({ file, hosts }: Fleet, server: Server): readonly string[
     ([flag, value]) => `${flag}=${flag === '--http' ? addressOf(host.entry.listen, Number(value)) : value}`,
   );
   return [
-    ...[`${release}/node`, `${release}/${PROGRAM}`, role, '--id', id, '--config', `${release}/settings.toml`],
-    // With --join, a scribe that has lost its journal starts as a non-voter with a new identity. It must not vote under
-    // its old identity, because it has forgotten its earlier votes (rule R26).
-    ...(role === 'scribe' ? ['--dir', directory, '--join', cluster] : ['--cluster', cluster, ...own]),
+    ...[`${release}/node`, `${release}/${PROGRAM}`, role, '--config', `${release}/settings.toml`],
+    ...(role === 'scribe' ? ['--dir', directory] : ['--id', id, '--cluster', cluster, ...own]),
     ...(zone === undefined ? [] : ['--zone', zone]),
     ...['--listen', addressOf(host.entry.listen, splitAddress(address).port), '--advertise', address],
   ];
@@ -97,6 +95,9 @@ stop)
  * Returns a server's control script. Process ids are reused, so the script identifies the server's process by its id,
  * its start time and the kernel's boot id. The script stores these three values as the target of a symbolic link,
  * because a symbolic link can be created even on a full disk.
+ *
+ * A scribe that is given the cluster file and has lost its journal starts as a non-voter with a new identity (R26). The
+ * script gives that file in a variable, not as a flag, because it must also start an earlier release without that flag.
  */
 export function scriptOf(fleet: Fleet, server: Server): string {
   const { host } = server;
@@ -119,6 +120,7 @@ run)
   [ ! -f ${log} ] || [ "$(wc -c < ${log})" -lt ${MAX_LOG_BYTES} ] || mv -f ${log} ${`${log}.old`}
   ulimit -n "$(ulimit -H -n)" 2>/dev/null
   export ${`${PROCESS_MARK}=${fleet.file.fleetId}`}
+  export ${`SCRIPTORIUM_SCRIBE_CLUSTER=${host.path('cluster.json')}`}
   exec ${commandLineOf(fleet, server)} >> ${log} 2>&1 ;;`,
     host.entry.usesSystemd ? underSystemd(unitNameOf(fleet, server)) : inBackground(host.entry.user),
     '\n*) exit 2 ;;\nesac\n',

@@ -247,8 +247,7 @@ async function formatScribes({ fleet, facts, progress }: Work, options: UpOption
     await putFiles(fleet, host);
     if (facts.get(host)!.hasJournal) return;
     progress(host, `formatting scribe ${id}`);
-    const args = ['init', '--cluster', 'cluster.json', '--never-started', '--only', id, '--dir', directory];
-    outputOf(`format scribe ${id}`, await host.scriptorium(args));
+    await ask(host, 'format', { scribeId: id, directory });
   });
 }
 

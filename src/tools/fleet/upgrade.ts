@@ -10,7 +10,8 @@ import { type Host, lastLines, onEach, type Progress, withOutcome } from './host
 import { bringRelease, syncFolder, useRelease } from './install.ts';
 import { probe } from './probe.ts';
 import { releasesFor } from './release.ts';
-import { putLink, sh } from './shell.ts';
+import { putFile, putLink, sh } from './shell.ts';
+import { scriptOf } from './supervision.ts';
 
 /**
  * Stops a server, points its release symlink to `release`, and starts it. These steps form one script, which continues
@@ -19,7 +20,10 @@ import { putLink, sh } from './shell.ts';
  */
 async function restartWith(fleet: Fleet, server: Server, release: string): Promise<void> {
   const { start, stop } = fleet.commands(server);
-  const steps = [stop, putLink(filesOf(server).release, `../releases/${release}`), start, syncFolder(server.host)];
+  const files = filesOf(server);
+  // The script is rewritten too, because one from an earlier release may have flags that the new release refuses.
+  const changes = [putFile(files.script, scriptOf(fleet, server)), putLink(files.release, `../releases/${release}`)];
+  const steps = [stop, ...changes, start, syncFolder(server.host)];
   await onEach([server.host], (host) => host.must(`restart ${server.role} ${server.id}`, steps.join('\n')));
 }
 

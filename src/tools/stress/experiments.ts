@@ -6,7 +6,7 @@
 
 import { Client } from '../../node/client/client.ts';
 import { readClusterFile } from '../../ops/operator/files/cluster-file.ts';
-import { Cluster, type ClusterOptions } from '../cluster/cluster.ts';
+import { Cluster, type ClusterOptions, SMALL_SEGMENTS } from '../cluster/cluster.ts';
 import { commandTarget } from '../load/command-target.ts';
 import { runLoad } from '../load/load.ts';
 import { Acknowledgements } from '../load/readback.ts';
@@ -87,7 +87,7 @@ export async function runExperiment(name: ExperimentName, options: ExperimentOpt
   const start = performance.now();
   const cluster = await Cluster.start({
     ...shape,
-    initFlags: ['--segment-mebibytes', '16', '--allow-buffered'],
+    format: { ...SMALL_SEGMENTS, allowBuffered: true },
     scribeFlags: ['--allow-buffered'],
     workerFlags: ['--snapshot-log-mib', '0'], // no snapshots, because the final check reads the whole log
   });

@@ -8,7 +8,7 @@ import { ScriptoriumError } from '../../base/errors.ts';
 import { ANYBODY } from '../../net/rpc/status-queries.ts';
 import { openSecurity } from '../../net/security.ts';
 import { applicationClient } from '../cluster/application-client.ts';
-import { Cluster } from '../cluster/cluster.ts';
+import { Cluster, SMALL_SEGMENTS } from '../cluster/cluster.ts';
 import { settingsFlags } from '../cluster/local-cluster.ts';
 import { NodeCluster } from '../cluster/node-cluster.ts';
 import { scratchDirectory } from '../cluster/scratch.ts';
@@ -62,7 +62,7 @@ function serverOptions({ directory, program, hasLogs = false, machine }: OwnClus
   const logDirectory = join(directory, 'logs');
   mkdirSync(logDirectory, { recursive: true });
   return {
-    initFlags: ['--segment-mebibytes', '16', '--allow-buffered'],
+    format: { ...SMALL_SEGMENTS, allowBuffered: true },
     scribeFlags: ['--allow-buffered'],
     nodeFlags,
     hasLogs,
@@ -122,7 +122,7 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
   const http = cluster.workers.map((worker) => worker.http);
   let answered = 0;
   return {
-    clusterFile: cluster.clusterFile,
+    clusterFlags: ['--cluster', cluster.clusterFile],
     workers: cluster.workers.map(({ address }) => address),
     http,
     ...(options.isEmbedded === true && {

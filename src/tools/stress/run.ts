@@ -208,8 +208,8 @@ class Stress {
   }
 
   async #compareLogs(): Promise<void> {
-    const { clusterFile, tls } = this.#target;
-    const flags = ['--cluster', clusterFile, ...(tls === undefined ? [] : ['--tls', tls])];
+    const { clusterFlags, tls } = this.#target;
+    const flags = [...clusterFlags, ...(tls === undefined ? [] : ['--tls', tls])];
     let output = '';
     let ended: number | null = null;
     try {

@@ -17,7 +17,7 @@ const PHASE_MILLIS = 2_000;
  * `machine`, which defaults to the key-value store.
  */
 export async function joinCluster(
-  clusterFile: string,
+  clusterFile: string | undefined,
   contacts: Contacts,
   tls: string | undefined,
   machine?: UserMachine | null,
@@ -30,7 +30,7 @@ export async function joinCluster(
         'specify their state machine with --machine',
     );
   return {
-    clusterFile,
+    clusterFlags: clusterFile === undefined ? ['--peers', contacts.scribes.join()] : ['--cluster', clusterFile],
     workers: [address, ...status.workers.map((worker) => worker.address)],
     access: contacts,
     tls,

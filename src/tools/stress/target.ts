@@ -37,7 +37,8 @@ export const callerOf = async (servers: Omit<Servers, 'access'>, number: number)
   (await Client.connect({ workers: servers.workers, tls: servers.tls }));
 
 export interface Target extends Servers {
-  readonly clusterFile: string;
+  /** The flags that name the cluster to a command of `scriptorium`, without `--tls`. */
+  readonly clusterFlags: readonly string[];
   /** A string that every key written by the run contains. Other users of the cluster must not have it in their keys. */
   readonly prefix: string;
   /** The run continues until at least this many faults have occurred. */

@@ -221,7 +221,7 @@ async function restore(store: FailingStore, scribes: number, ...flags: readonly 
     scribes,
     workers: 1,
     machine,
-    initFlags: ['--from', store.url, ...keyFlags, ...flags],
+    restore: ['--from', store.url, ...keyFlags, ...flags],
   });
   return await cluster.endAfter(async () => {
     await using client = await connect(cluster);

@@ -137,12 +137,17 @@ class Hosts {
   /** Follows the guide to its end. */
   async start(): Promise<void> {
     const guide = this.#guide;
-    await guide.operate(...guide.commands('scriptorium init'), ...guide.commands('scp -rC'));
-    for (const id of SCRIBES) await this.#startScribe(id, this.#hasNames ? ' --listen 0.0.0.0:7101' : '');
+    await guide.operate(...guide.commands('scriptorium certificate init'));
+    for (const id of SCRIBES) {
+      const same = { 'scribe a': `scribe ${id}`, 'cluster/a 10.0.0.1': `cluster/${id} 10.0.0.${HOSTS[id]}` };
+      await guide.operate(...guide.commands('scriptorium certificate scribe', same));
+      await guide.operate(...guide.commands('scp -r cluster/a', same));
+    }
+    await this.#startScribes(SCRIBES);
     for (const id of WORKERS) {
       const same = { w1: id, '10.0.0.11': `10.0.0.${HOSTS[id]}` };
       await guide.operate(...guide.commands('scriptorium certificate worker', same));
-      await guide.operate(...guide.commands('scp -r cluster/cluster.json', same));
+      await guide.operate(...guide.commands('scp -r cluster/w1', same));
       await this.#serve(id, guide.commands('scriptorium worker', same));
     }
     await this.untilAllAnswer();
@@ -158,7 +163,7 @@ class Hosts {
 
   /** Rejects if `check` finds anything. */
   async check(): Promise<void> {
-    await this.#guide.operate('scriptorium check --cluster cluster/cluster.json');
+    await this.#guide.operate(...this.#guide.commands('scriptorium status', { status: 'check' }));
   }
 
   cutOff(id: string): void {
@@ -175,18 +180,7 @@ class Hosts {
       await this.#servers.get(id)!.stop();
       this.#network.move(HOSTS[id]!);
     }
-    for (const id of ids) await this.#startScribe(id, ` --listen 10.0.0.${HOSTS[id]}:7101`);
-  }
-
-  /** Updates the scribes' addresses in the cluster file. That is not needed if the hosts are known by name. */
-  async tellWhereScribesAre(): Promise<void> {
-    if (this.#hasNames) return;
-    const addresses = SCRIBES.map((id) => `${id}=10.0.0.${HOSTS[id]}:7101`);
-    await this.#guide.operate(`scriptorium members moved --cluster cluster/cluster.json --scribe ${addresses}`);
-  }
-
-  get #hasNames(): boolean {
-    return this.#network.naming === 'names';
+    await this.#startScribes(ids);
   }
 
   async leader(): Promise<string> {
@@ -227,19 +221,21 @@ class Hosts {
     await Promise.all([...this.#servers.values()].map((server) => server.killHard()));
   }
 
-  async #startScribe(id: string, more = ''): Promise<void> {
-    await this.#serve(id, this.#guide.commands('scriptorium scribe', { 'scriptorium/a': `scriptorium/${id}` }), more);
+  /** Starts the scribes together, because a blank or moved scribe waits for its peers. */
+  async #startScribes(ids: readonly string[]): Promise<void> {
+    const start = (id: string) => {
+      const same = { 'scriptorium/a': `scriptorium/${id}`, '--advertise 10.0.0.1': `--advertise 10.0.0.${HOSTS[id]}` };
+      return this.#serve(id, this.#guide.commands('scriptorium scribe', same));
+    };
+    await Promise.all(ids.map(start));
   }
 
-  async #serve(id: string, [command]: readonly string[], more = ''): Promise<void> {
-    const asked = `${command}${more}`;
-    // A host's own name resolves to loopback, so a server must listen on all addresses (docs/operating/deployment.md).
-    const everywhere = asked.replace(/--listen (10\S+):(\d+)/, '--listen 0.0.0.0:$2 --advertise $1:$2');
-    this.#servers.set(id, await this.#guide.serve(HOSTS[id]!, this.#hasNames ? everywhere : asked));
+  async #serve(id: string, [command]: readonly string[]): Promise<void> {
+    this.#servers.set(id, await this.#guide.serve(HOSTS[id]!, command!));
   }
 
   async #status(): Promise<Status | undefined> {
-    const command = 'scriptorium status --cluster cluster/cluster.json --json';
+    const command = `${this.#guide.commands('scriptorium status')[0]} --json`;
     const printed = await this.#guide.operate(command).catch(() => undefined);
     return printed === undefined ? undefined : (JSON.parse(printed) as Status);
   }
@@ -279,7 +275,6 @@ async function tryAll(hosts: Hosts): Promise<void> {
   begin('all scribes get other addresses');
   await hosts.move('a', 'b', 'c');
   await hosts.moreAnswers();
-  await hosts.tellWhereScribesAre();
   await hosts.untilAllAnswer();
 
   await hosts.stopProgram();

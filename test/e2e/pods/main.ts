@@ -15,7 +15,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs, promisify } from 'node:util';
 import { formatTokenFile, newToken } from '../../../src/apps/streams/http/token-file.ts';
-import { readAccess } from '../../../src/cli/options/shared.ts';
+import { readCluster } from '../../../src/cli/options/shared.ts';
 import { NamedLogs } from '../../../src/logs.ts';
 import { askEach, scribesAmong } from '../../../src/net/rpc/status-queries.ts';
 import type { Access } from '../../../src/net/security.ts';
@@ -251,7 +251,7 @@ async function startAndWipeAgain(victim: Pod): Promise<void> {
 async function certify(): Promise<Access> {
   const args = ['app', '--peers', peers.join(), '--secret-file', secretFile, '--out-dir', app];
   await promisify(execFile)(process.execPath, [MAIN, 'certificate', 'from-secret', ...args]);
-  return await readAccess({ cluster: join(app, 'cluster.json'), tls: undefined });
+  return (await readCluster({ cluster: join(app, 'cluster.json'), tls: undefined })).access;
 }
 
 /** Fails if a scribe belongs to another cluster. */

@@ -12,8 +12,8 @@ import { pathToFileURL } from 'node:url';
 import { KEY_VALUE_STORE } from '../../../src/apps/kv/machine.ts';
 import { logsStats } from '../../../src/apps/logs/server/status.ts';
 import { hashOfVersion } from '../../../src/node/machine/code.ts';
-import { Cluster, type ClusterOptions } from '../../../src/tools/cluster/cluster.ts';
-import { type Finished, runCommand } from '../../../src/tools/cluster/command.ts';
+import { Cluster, type ClusterOptions, initFlagsOf } from '../../../src/tools/cluster/cluster.ts';
+import { type Finished, mustRun, runCommand } from '../../../src/tools/cluster/command.ts';
 import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { PROTOCOL_MAX } from '../../../src/wire/protocols.ts';
@@ -169,7 +169,9 @@ async function otherStoreIsRefused(cluster: Cluster, rolling: Rolling, previous:
 
 async function rehearse(machine: string, previous: Build, current: Build): Promise<void> {
   const { options, workload: make } = MACHINES[machine]!;
-  await Cluster.with({ ...options, workers: 2, program: previous.program }, async (cluster) => {
+  // The previous build makes the cluster, with its own `init`, which still created empty clusters.
+  const init: ClusterOptions['make'] = (layout) => mustRun(['init', ...initFlagsOf(layout)], previous.program);
+  await Cluster.with({ ...options, workers: 2, program: previous.program, make: init }, async (cluster) => {
     const workers = cluster.workers.map(({ address }) => address);
     await using oldClient = await previous.main.Client.connect({ workers });
     await using operator = await current.main.Client.connect({ workers });

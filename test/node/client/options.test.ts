@@ -2,6 +2,7 @@
  * Tests the mistakes that a program without types can make in calls of the public API. Each mistake in the table must
  * fail with BAD_OPTION and a message that names the option.
  */
+
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
@@ -9,6 +10,7 @@ import * as api from '../../../src/index.ts';
 import { DurableLog, inspectDirectory, planRepair, repairDirectory } from '../../../src/journal.ts';
 import { NAMED_LOGS, NamedLogs } from '../../../src/logs.ts';
 import { freePorts } from '../../../src/net/free-ports.ts';
+import { createCluster, writeClusterFile } from '../../../src/ops/operator/files/cluster-file.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
 import { SEGMENT_BYTES } from '../../storage/temporary.ts';
 
@@ -16,7 +18,8 @@ const host = '127.0.0.1';
 const nobody = ['127.0.0.1:1'];
 const bytes = Buffer.from('bytes');
 const [port, otherPort] = (await freePorts(2)) as [number, number];
-const where = { clusterId: 'c'.repeat(32), scribes: nobody };
+const where = join(temporaryDirectory(), 'cluster.json');
+await writeClusterFile(where, createCluster([{ scribeId: 'a', address: nobody[0]! }]));
 const workerOptions = { workerId: 'w1', host, port, machine: NAMED_LOGS };
 const directory = join(temporaryDirectory(), 'absent');
 
@@ -68,9 +71,10 @@ const CALLS: readonly (readonly [call: (given: never) => unknown, mistakes: read
     (it) => api.startWorker(it, workerOptions),
     [
       [undefined, /^cluster: it is missing/],
-      [7120, /^cluster: .*the path of a cluster file, or/],
-      [{ scribes: nobody }, /^cluster\.clusterId: it is missing/],
-      [{ ...where, scribes: ['nowhere'] }, /^cluster\.scribes: /],
+      [7120, /^cluster: .*peers, secret \}, or the path of a cluster file/],
+      [{}, /^cluster\.peers: it is missing/],
+      [{ peers: ['nowhere'] }, /^cluster\.peers: /],
+      [{ peers: nobody, secret: 'short' }, /^secret: it has 5 bytes/],
     ],
   ],
   [(it) => api.startWorker(where, it), NEEDED],
@@ -103,7 +107,10 @@ const CALLS: readonly (readonly [call: (given: never) => unknown, mistakes: read
   [(it) => client.changeMembers(it), [[{ kind: 'remove', scribeId: 'a', quorum: 1 }, /change\.quorum: unknown/]]],
   [(it) => worker.limitBatches(it), NEEDED],
   [(it) => worker.setScribeAddresses(it), missing('scribes')],
-  [(it) => api.committedCommands(it).next(), [...NEEDED, [{ ...where, since: 'today' }, /^since: /]]],
+  [
+    (it) => api.committedCommands(it).next(),
+    [...NEEDED, [{ clusterId: 'c'.repeat(32), scribes: nobody, since: 'today' }, /^since: /]],
+  ],
   [(it) => DurableLog.open(it), [...NEEDED, [{ directory, create: 'yes' }, /^create: /]]],
   [(it) => log.sublog(it), missing('number')],
   [(it) => inspectDirectory(it), missing('directory')],

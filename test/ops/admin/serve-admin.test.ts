@@ -57,7 +57,7 @@ test("a user's service appears in the metrics, the dashboard, `status` and `chec
   const admin = await serveAdmin(worker, { host, port: 0 });
   context.after(() => admin.close());
   const get = async (path: string): Promise<string> => await (await fetch(`http://${admin.address}${path}`)).text();
-  const run = async (command: string) => (await scriptorium(command, '--scribes', rig.contacts.scribes.join())).stdout;
+  const run = async (command: string) => (await scriptorium(command, '--peers', rig.contacts.scribes.join())).stdout;
 
   const metrics = await get('/metrics');
   assert.match(metrics, /^mail_sent_total 3$/m);

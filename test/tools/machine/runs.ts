@@ -21,7 +21,13 @@ export const load = (machine: string, calls: string): Promise<UserMachine> =>
 
 export async function stressOn(context: TestContext, path: string) {
   const flags = ['--allow-buffered'];
-  const cluster = await Cluster.start({ machine: path, scribes: 1, workers: 1, initFlags: flags, scribeFlags: flags });
+  const cluster = await Cluster.start({
+    machine: path,
+    scribes: 1,
+    workers: 1,
+    format: { allowBuffered: true },
+    scribeFlags: flags,
+  });
   context.after(() => cluster.end());
   const contacts = { ...ANYBODY, scribes: [], workers: [(await cluster.leader()).address] };
   return async (machine: UserMachine): Promise<string> => {

@@ -1,7 +1,7 @@
 /**
  * `certificate`: creates, lists, renews and revokes the TLS certificates of a cluster, and replaces their authority.
  *
- * The certificate authority is a directory, by default `ca` beside the cluster file. Each server and client has a `tls`
+ * The certificate authority is a directory, by default `ca` in `--dir`. Each server and client has a `tls`
  * directory with its key and certificate. While a running cluster migrates to TLS, these directories also hold a marker
  * file named `optional`, which allows connections without TLS. `certificate require` ends the migration.
  *
@@ -12,12 +12,12 @@ import type { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { ScriptoriumError } from '../../../base/errors.ts';
-import { type CertifiedRole, hostsIn, uriOf } from '../../../net/tls/certified-name.ts';
-import { askForCluster } from '../../../ops/bootstrap/reach-cluster.ts';
-import { readClusterFile, writeClusterFile } from '../../../ops/operator/files/cluster-file.ts';
-import { makeDirectory, OWNER_ONLY, replaceFile } from '../../../ops/operator/files/directories.ts';
+import { randomHex } from '../../../base/random.ts';
+import { type CertifiedRole, hostsIn, isRealm, REALM_PREFIX, uriOf } from '../../../net/tls/certified-name.ts';
+import { type ClusterFile, readClusterFile, writeClusterFile } from '../../../ops/operator/files/cluster-file.ts';
+import { makeDirectory } from '../../../ops/operator/files/directories.ts';
 import { answered, ClusterWatch } from '../../../ops/operator/monitor/cluster-status.ts';
-import { Authority, holderOf, type IssuedCertificate } from '../../../ops/operator/pki/authority.ts';
+import { Authority, hasAuthority, holderOf, type IssuedCertificate } from '../../../ops/operator/pki/authority.ts';
 import {
   certificateAt,
   certificatesBelow,
@@ -30,6 +30,7 @@ import {
   hostOf,
   isDue,
   renew,
+  writeCertificate,
 } from '../../../ops/operator/pki/certificates.ts';
 import { type Command, defineCommand, EXIT } from '../../command.ts';
 import {
@@ -37,13 +38,22 @@ import {
   certificateHolder,
   choice,
   directoryPath,
+  filePath,
   hosts,
   identifier,
   integer,
   toggle,
 } from '../../options/options.ts';
-import { peerOptions, peersIn } from '../../options/peer-options.ts';
-import { cluster, json, readContacts } from '../../options/shared.ts';
+import {
+  type ClusterAccess,
+  clusterOptions,
+  DEFAULT_CLUSTER_FILE,
+  findCertificates,
+  isClusterGiven,
+  json,
+  readCluster,
+  readContacts,
+} from '../../options/shared.ts';
 import { formatTable, note, print, printJson } from '../../output.ts';
 
 /** `--days`, for the commands that make a certificate. */
@@ -61,21 +71,38 @@ const parent = 'certificate';
 const YEAR_MILLIS = 365 * 24 * 3600 * 1000;
 
 const common = {
-  cluster,
-  ca: directoryPath({
-    description: 'Directory of the certificate authority; by default `ca` beside the cluster file.',
+  dir: directoryPath({
+    description: 'Directory that holds the authority and the certificates; by default that of the cluster file.',
   }),
+  cluster: filePath({ description: `Cluster file, in place of --dir; by default ${DEFAULT_CLUSTER_FILE}.` }),
+  ca: directoryPath({ description: 'Directory of the certificate authority; by default `ca` in --dir.' }),
   json,
 };
 
-/** The options that say where the authority is: the path of the cluster file, and `--ca`. */
-interface Place {
-  readonly cluster: string;
-  readonly ca: string | undefined;
+/** The options that say where the authority and the certificates are. */
+type Place = Readonly<Record<'dir' | 'cluster' | 'ca', string | undefined>>;
+
+const rootOf = ({ dir, cluster = DEFAULT_CLUSTER_FILE }: Place): string => dir ?? dirname(cluster);
+const clusterFileOf = (place: Place): string => place.cluster ?? join(rootOf(place), 'cluster.json');
+const authorityDirectory = (place: Place): string => place.ca ?? join(rootOf(place), 'ca');
+const openAuthority = (place: Place): Promise<Authority> => Authority.open(authorityDirectory(place));
+
+/** Returns the cluster id or the realm in the certificate that the authority has issued last, if there is any. */
+async function lastIdOf(place: Place): Promise<string | undefined> {
+  if (!hasAuthority(authorityDirectory(place))) return undefined;
+  return (await (await openAuthority(place)).issued()).at(-1)?.name.clusterId;
 }
 
-const authorityDirectory = ({ cluster: file, ca }: Place): string => ca ?? join(dirname(file), 'ca');
-const openAuthority = (place: Place): Promise<Authority> => Authority.open(authorityDirectory(place));
+/**
+ * Returns the id that new certificates must name, and the scribes of the cluster file, if there is such a file. The id
+ * is the authority's realm if it has one, and otherwise the id of the cluster.
+ */
+async function holdersOf(place: Place): Promise<Pick<ClusterFile, 'clusterId' | 'scribes'>> {
+  const last = await lastIdOf(place);
+  if (last !== undefined && !existsSync(clusterFileOf(place))) return { clusterId: last, scribes: [] };
+  const { clusterId, scribes } = await readClusterFile(clusterFileOf(place));
+  return { clusterId: last !== undefined && isRealm(last) ? last : clusterId, scribes };
+}
 
 /** Returns the day on which a certificate expires, as YYYY-MM-DD. */
 const dayOf = (certificate: X509Certificate): string =>
@@ -92,16 +119,29 @@ export function describeCertified(made: readonly string[], authority: string): v
 const initCertificates = defineCommand({
   parent,
   name: 'init',
-  summary: 'add TLS to a running cluster: create an authority, and certificates for the scribes and the operator',
-  examples: ['--cluster data/cluster.json'],
-  options: common,
+  summary: "create an authority and the operator's certificate, for a new cluster or to add TLS to a running one",
+  examples: ['--dir cluster', '--dir cluster --peers a:7101', '--cluster data/cluster.json'],
+  options: { ...common, ...clusterOptions },
   async run(settings) {
     const authority = authorityDirectory(settings);
-    const file = await readClusterFile(settings.cluster);
-    const made = await certifyCluster(file, dirname(settings.cluster), authority, true);
+    const root = rootOf(settings);
+    const isNew = !isClusterGiven(settings) && !existsSync(clusterFileOf(settings));
+    const holders = isNew
+      ? { clusterId: (await lastIdOf(settings)) ?? REALM_PREFIX + randomHex(12), scribes: [] }
+      : settings.peers.length > 0
+        ? (await readCluster(settings)).file
+        : await holdersOf(settings);
+    // A cluster with a secret has TLS already, so it has no callers without certificates that must stay admitted.
+    const isOptional = !isNew && settings.secretFile === undefined;
+    makeDirectory(root);
+    const made = await certifyCluster(holders, root, authority, isOptional);
     if (settings.json) printJson({ made });
     else {
       describeCertified(made, authority);
+      if (!isOptional) {
+        print(`next, run \`scriptorium certificate node NAME --dir ${root}\` for each node, and start it with --tls`);
+        return EXIT.done;
+      }
       print('Connections without certificates are still accepted until you complete these steps:');
       print('1. make certificates for the workers and clients, and copy the tls directories to their hosts');
       print('2. restart the scribes one at a time, then the workers, then the clients');
@@ -115,9 +155,11 @@ const initCertificates = defineCommand({
  * Rejects with CHANGE_REFUSED unless every known server answers and uses TLS. Requiring certificates would cut off a
  * server that has none.
  */
-async function assertAllHaveTls(cluster: string, { directory }: Authority): Promise<void> {
+async function assertAllHaveTls(settings: Place & ClusterAccess, { directory }: Authority): Promise<void> {
+  const tls = findCertificates(settings.tls, rootOf(settings)) ?? undefined;
+  const cluster = isClusterGiven(settings) ? settings.cluster : clusterFileOf(settings);
   const { scribes, workers, unreachableWorkers } = await new ClusterWatch().poll(
-    await readContacts({ cluster, tls: undefined }),
+    await readContacts({ ...settings, cluster, tls }),
   );
   const plain = [
     ...scribes.flatMap((scribe) =>
@@ -139,41 +181,45 @@ const requireCertificates = defineCommand({
   parent,
   name: 'require',
   summary: 'refuse connections without certificates, once all servers and clients have certificates',
-  examples: ['--cluster data/cluster.json'],
-  options: common,
+  examples: ['--dir cluster --peers a:7101', '--cluster data/cluster.json'],
+  options: { ...common, ...clusterOptions },
   async run(settings) {
     const authority = await openAuthority(settings);
-    await assertAllHaveTls(settings.cluster, authority);
+    await assertAllHaveTls(settings, authority);
     await authority.require();
-    await distribute(authority, dirname(settings.cluster));
+    await distribute(authority, rootOf(settings));
     if (settings.json) printJson({ required: true });
     else print('certificates are now required; on the other hosts, remove the file `optional` from each tls directory');
     return EXIT.done;
   },
 });
 
-const SUMMARIES: Readonly<Record<CertifiedRole, string>> = {
+/** A holder of certificates. A node holds two: one for its scribe, and one for its worker. */
+type Holder = CertifiedRole | 'node';
+
+const SUMMARIES: Readonly<Record<Holder, string>> = {
+  node: 'make the certificates for the scribe and the worker of a node',
   scribe: 'make a certificate for a scribe, or replace its certificate and key',
   worker: 'make a certificate for a worker',
   client: 'make a certificate for a program that reads and writes',
   admin: 'make a certificate for an operator, who may also change the cluster',
 };
 
-const EXAMPLE_NAMES = { scribe: 'd', worker: 'w1', client: 'app', admin: 'alice' } as const;
+const EXAMPLE_NAMES = { node: 'a', scribe: 'd', worker: 'w1', client: 'app', admin: 'alice' } as const;
 
-/** Defines the command that issues a certificate for `role`, such as `certificate worker`. */
-const makeCertificate = (role: CertifiedRole): Command =>
+/** Defines the command that issues the certificates of a `holder`, such as `certificate worker`. */
+const makeCertificate = (holder: Holder): Command =>
   defineCommand({
     parent,
-    name: role,
-    summary: SUMMARIES[role],
-    examples: [`${EXAMPLE_NAMES[role]} --cluster data/cluster.json`],
+    name: holder,
+    summary: SUMMARIES[holder],
+    examples: [`${EXAMPLE_NAMES[holder]} --dir cluster`],
     operands: ['name'],
     options: {
-      name: identifier({ description: `Name of the ${role}.` }),
+      name: identifier({ description: `Name of the ${holder}.` }),
       ...common,
       outDir: directoryPath({
-        description: 'Directory to write the certificate to; by default NAME/tls beside the cluster file.',
+        description: 'Directory to write the certificate to; by default NAME/tls in --dir.',
       }),
       host: hosts({
         description: 'Host name or IP address at which Redis and HTTP clients reach the server; repeat for each.',
@@ -183,18 +229,27 @@ const makeCertificate = (role: CertifiedRole): Command =>
     async run(settings) {
       const { name: id, days, host } = settings;
       if (id === undefined) throw badOption('a name must be given');
-      const { clusterId, scribes } = await readClusterFile(settings.cluster);
       const authority = await openAuthority(settings);
-      const directory = settings.outDir ?? join(dirname(settings.cluster), id, 'tls');
-      const before = await certificateAt(directory);
-      const member = role === 'scribe' ? scribes.find(({ scribeId }) => scribeId === id) : undefined;
-      const own = member === undefined ? [] : [hostOf(member.address)];
-      // Without --host, a replacement certificate keeps the host names of the previous certificate.
-      const known = host.length > 0 || before === null ? [...own, ...host] : hostsIn(before.certificate);
-      const request = { name: { clusterId, role, id }, hosts: [...new Set(known)], days };
-      const { certificate } = await certify(authority, directory, request);
-      if (settings.json) printJson({ directory, serial: certificate.serialNumber, ends: dayOf(certificate) });
-      else print(`made a certificate for ${role}/${id} in ${directory}, valid until ${dayOf(certificate)}`);
+      const { clusterId, scribes } = await holdersOf(settings);
+      const home = settings.outDir ?? join(rootOf(settings), id, 'tls');
+      const issue = async (role: CertifiedRole, directory: string) => {
+        const before = await certificateAt(directory);
+        const member = role === 'scribe' ? scribes.find(({ scribeId }) => scribeId === id) : undefined;
+        const own = member === undefined ? [] : [hostOf(member.address)];
+        // Without --host, a replacement certificate keeps the host names of the previous certificate.
+        const known = host.length > 0 || before === null ? [...own, ...host] : hostsIn(before.certificate);
+        const request = { name: { clusterId, role, id }, hosts: [...new Set(known)], days };
+        const { certificate } = await certify(authority, directory, request);
+        const ends = dayOf(certificate);
+        if (!settings.json) print(`made a certificate for ${role}/${id} in ${directory}, valid until ${ends}`);
+        return { directory, serial: certificate.serialNumber, ends };
+      };
+      makeDirectory(dirname(home));
+      const made =
+        holder === 'node'
+          ? { scribe: await issue('scribe', join(home, 'scribe')), worker: await issue('worker', join(home, 'worker')) }
+          : await issue(holder, home);
+      if (settings.json) printJson(made);
       return EXIT.done;
     },
   });
@@ -210,7 +265,7 @@ const listCertificates = defineCommand({
   parent,
   name: 'list',
   summary: 'show the newest certificate of each holder, and when it expires',
-  examples: ['--cluster data/cluster.json'],
+  examples: ['--dir cluster'],
   options: common,
   async run(settings) {
     const authority = await openAuthority(settings);
@@ -233,10 +288,10 @@ const renewCertificates = defineCommand({
   parent,
   name: 'renew',
   summary: 'renew the local certificates that have less than a third of their lifetime left; can be run from cron',
-  examples: ['--cluster data/cluster.json'],
+  examples: ['--dir cluster'],
   options: { ...common, all: toggle({ description: 'Renew all certificates, including those that are not due yet.' }) },
   async run(settings) {
-    const root = dirname(settings.cluster);
+    const root = rootOf(settings);
     const authority = await openAuthority(settings);
     const renewed = [];
     await distribute(authority, root);
@@ -265,7 +320,7 @@ const revokeCertificates = defineCommand({
   parent,
   name: 'revoke',
   summary: 'revoke all certificates of one holder',
-  examples: ['client/app --cluster data/cluster.json'],
+  examples: ['client/app --dir cluster'],
   operands: ['holder'],
   options: {
     holder: certificateHolder({ description: 'Whose certificates to revoke, such as client/app.' }),
@@ -276,7 +331,7 @@ const revokeCertificates = defineCommand({
     if (holder === undefined) throw badOption('a holder must be given, such as client/app');
     const authority = await openAuthority(settings);
     const revoked = await authority.revoke(holder);
-    await distribute(authority, dirname(settings.cluster));
+    await distribute(authority, rootOf(settings));
     if (settings.json) printJson({ holder, revoked });
     else {
       const count = `${revoked} certificate${revoked === 1 ? '' : 's'}`;
@@ -293,14 +348,14 @@ const replaceAuthority = defineCommand({
   parent,
   name: 'replace-ca',
   summary: 'make a new authority that is trusted in addition to the old one; --finish removes the old authority',
-  examples: ['--cluster data/cluster.json'],
+  examples: ['--dir cluster'],
   options: {
     ...common,
     finish: toggle({ description: 'Stop trusting the old authority; use this once all certificates are renewed.' }),
   },
   async run(settings) {
-    const { clusterId } = await readClusterFile(settings.cluster);
-    const root = dirname(settings.cluster);
+    const { clusterId } = await holdersOf(settings);
+    const root = rootOf(settings);
     const present = await openAuthority(settings);
     const certificates = await certificatesBelow(root, present);
     const authority = settings.finish ? await present.dropFormer() : await present.replace(clusterId);
@@ -317,8 +372,10 @@ const replaceAuthority = defineCommand({
   },
 });
 
+const { cluster: _file, tls: _tls, ...bySecret } = clusterOptions;
+
 /**
- * Defines `certificate from-secret`. A cluster that runs with `--peers` derives its certificates from a shared secret,
+ * Defines `certificate from-secret`. A cluster with a secret derives its certificates from that secret,
  * and has no cluster file. This command writes a certificate and a cluster file for a program that must not get the
  * secret.
  */
@@ -326,12 +383,12 @@ const fromSecret = (parent: string): Command =>
   defineCommand({
     parent,
     name: 'from-secret',
-    summary: 'make or renew a certificate, and a cluster file, for a cluster that runs with --peers',
+    summary: 'make or renew a certificate, and a cluster file, for a cluster that has a secret',
     examples: ['app --peers s-0.s:7101,s-1.s:7101,s-2.s:7101 --secret-file secret --out-dir app'],
     operands: ['name'],
     options: {
       name: identifier({ description: 'Name of the holder.' }),
-      ...peerOptions,
+      ...bySecret,
       role: choice({
         description:
           'A client reads and writes; an admin may also change the cluster; a worker is embedded in a program.',
@@ -344,9 +401,9 @@ const fromSecret = (parent: string): Command =>
     },
     async run(settings) {
       const { name: id, role, days } = settings;
-      const given = peersIn(settings, []);
-      if (id === undefined || given === null) throw badOption('a name, --peers and --secret-file must be given');
-      const { secret, file: cluster } = await askForCluster(given.peers, given.secretFile, settings.previousSecretFile);
+      if (id === undefined || settings.secretFile === undefined)
+        throw badOption('a name, --peers and --secret-file must be given');
+      const { secret, file: cluster } = await readCluster({ ...settings, cluster: undefined, tls: undefined });
       const name = { clusterId: cluster.clusterId, role, id };
       const root = settings.outDir ?? id;
       const tls = join(root, 'tls');
@@ -358,11 +415,9 @@ const fromSecret = (parent: string): Command =>
           'NOT_EMPTY',
           `${root} belongs to another holder or cluster; remove it, or choose another --out-dir`,
         );
-      const { key, certificates, bundle } = await secret.issue({ name, hosts: [], days });
+      const files = await secret!.issue({ name, hosts: [], days });
       for (const directory of [root, tls]) makeDirectory(directory);
-      await replaceFile(join(tls, 'ca.crt'), bundle);
-      await replaceFile(join(tls, 'tls.key'), key, OWNER_ONLY);
-      await replaceFile(join(tls, 'tls.crt'), certificates);
+      await writeCertificate(tls, files);
       if (!existsSync(file)) await writeClusterFile(file, cluster);
       if (settings.json) printJson({ directory: tls, cluster: file, clusterId: cluster.clusterId });
       else
@@ -376,7 +431,7 @@ const fromSecret = (parent: string): Command =>
 export const CERTIFICATE_COMMANDS: readonly Command[] = [
   initCertificates,
   requireCertificates,
-  ...(['scribe', 'worker', 'client', 'admin'] as const).map(makeCertificate),
+  ...(['node', 'scribe', 'worker', 'client', 'admin'] as const).map(makeCertificate),
   fromSecret(parent),
   listCertificates,
   renewCertificates,

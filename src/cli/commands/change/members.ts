@@ -29,7 +29,6 @@ import { defineCommand, EXIT } from '../../command.ts';
 import {
   address,
   badOption,
-  filePath,
   identifier,
   integer,
   parseScribe,
@@ -38,20 +37,13 @@ import {
   toggle,
 } from '../../options/options.ts';
 import { chosenQuorums, quorumChoice } from '../../options/quorum-options.ts';
-import { accessOptions, json, readContacts, workers } from '../../options/shared.ts';
+import { clusterOptions, DEFAULT_CLUSTER_FILE, json, readContacts, workers } from '../../options/shared.ts';
 import { formatTable, note, print, printJson } from '../../output.ts';
 
 const parent = 'members';
 
 /** The options that say which cluster is meant, and how to authenticate to it. */
-const clusterOptions = {
-  cluster: filePath({
-    description: 'Cluster file; after a change it is updated with the addresses of the scribes.',
-    defaultValue: './data/cluster.json',
-  }),
-  workers,
-  ...accessOptions,
-};
+const contactOptions = { ...clusterOptions, workers };
 const waitSeconds = integer({
   description: 'How long to wait for the change to complete; after a timeout, the cluster still continues the change.',
   defaultValue: 600,
@@ -59,7 +51,7 @@ const waitSeconds = integer({
   maximum: 600,
   unit: 's',
 });
-/** The options that `carryOut` needs, in addition to `clusterOptions`. */
+/** The options that `carryOut` needs, in addition to `contactOptions`. */
 const changeOptions = {
   allowZoneRisk: toggle({
     description: 'Make the change even if it leaves the cluster more vulnerable to the loss of a zone.',
@@ -72,9 +64,9 @@ const changeOptions = {
  * found the scribes again.
  */
 const ELECTION_TIMEOUT_MILLIS = 30_000;
-const NON_VOTER_DESCRIPTION = 'Address of the new scribe, which was started with `scribe --join`';
+const NON_VOTER_DESCRIPTION = 'Address of the new scribe, which waits on a blank directory';
 
-const contacts = ({ workers: named, ...settings }: Settings<typeof clusterOptions>): Promise<Contacts> =>
+const contacts = ({ workers: named, ...settings }: Settings<typeof contactOptions>): Promise<Contacts> =>
   readContacts(settings, named);
 
 /**
@@ -146,7 +138,7 @@ async function show(access: Access, { status }: Leader, asJson: boolean): Promis
  * that makes the loss of one zone more harmful is refused unless `--allow-zone-risk` is given.
  */
 async function carryOut(
-  settings: Settings<typeof clusterOptions & typeof changeOptions>,
+  settings: Settings<typeof contactOptions & typeof changeOptions>,
   choose: (configuration: IndexedConfiguration, access: Access) => Promise<MembershipChange>,
 ): Promise<number> {
   const known = await contacts(settings);
@@ -171,7 +163,7 @@ async function carryOut(
 
 /** Writes the members' addresses into the cluster file, if one is used. A failure is only a warning. */
 async function updateClusterFile(
-  { cluster: file, peers }: Settings<typeof clusterOptions>,
+  { cluster: file = DEFAULT_CLUSTER_FILE, peers }: Settings<typeof contactOptions>,
   configuration: IndexedConfiguration,
 ): Promise<void> {
   if (peers.length > 0) return;
@@ -189,7 +181,7 @@ const unreachableNonVoter = (where: string, id: string, cause: unknown): Scripto
   new ScriptoriumError(
     'UNREACHABLE',
     `no scribe answers at ${where}: start it on a blank directory with ` +
-      `\`scriptorium scribe --dir DIRECTORY --join CLUSTER_FILE --id ${id} --listen ${where}\`, and try again`,
+      `\`scriptorium scribe --dir DIRECTORY --cluster FILE --id ${id} --listen ${where}\`, and try again`,
     { cause },
   );
 
@@ -208,7 +200,7 @@ const listMembers = defineCommand({
   name: 'list',
   summary: "show the scribes in the leader's configuration, and the status of each",
   examples: ['--cluster data/cluster.json'],
-  options: { ...clusterOptions, json },
+  options: { ...contactOptions, json },
   async run(settings) {
     const known = await contacts(settings);
     await show(known, await findLeader(known), settings.json);
@@ -222,7 +214,7 @@ const addMember = defineCommand({
   summary: 'add a scribe to the cluster',
   examples: ['--cluster data/cluster.json --non-voter 127.0.0.1:7104'],
   options: {
-    ...clusterOptions,
+    ...contactOptions,
     nonVoter: address({ description: `${NON_VOTER_DESCRIPTION}.` }),
     ...quorumChoice,
     ...changeOptions,
@@ -230,7 +222,7 @@ const addMember = defineCommand({
   async run(settings) {
     const { nonVoter: where } = settings;
     if (where === undefined)
-      throw badOption('--non-voter is needed: the address of a scribe started with `scribe --join`');
+      throw badOption('--non-voter is needed: the address of a scribe that waits on a blank directory');
     const quorums = chosenQuorums(settings);
     return await carryOut(settings, async (configuration, access) => ({
       kind: 'add',
@@ -246,7 +238,7 @@ const removeMember = defineCommand({
   summary: 'remove a scribe, or cancel the addition of a scribe that is still joining',
   examples: ['--cluster data/cluster.json --id c'],
   options: {
-    ...clusterOptions,
+    ...contactOptions,
     id: identifier({ description: 'Id of the scribe to remove.' }),
     ...quorumChoice,
     ...changeOptions,
@@ -269,7 +261,7 @@ const replaceMember = defineCommand({
   summary: 'replace a scribe with a new scribe that has a blank disk',
   examples: ['--cluster data/cluster.json --id c --non-voter 127.0.0.1:7104'],
   options: {
-    ...clusterOptions,
+    ...contactOptions,
     id: identifier({ description: 'Id of the scribe to replace.' }),
     nonVoter: address({ description: `${NON_VOTER_DESCRIPTION}; by default the address of the old scribe.` }),
     ...changeOptions,
@@ -298,7 +290,7 @@ const moveMembers = defineCommand({
   summary: 'tell the cluster the new addresses of scribes that have moved',
   examples: ['--cluster data/cluster.json --scribe c=10.0.0.7:7101'],
   options: {
-    ...clusterOptions,
+    ...contactOptions,
     scribe: scribeList({ description: 'Id and new address of a scribe that has moved; repeat for each.' }),
     waitSeconds,
     json,
@@ -311,7 +303,8 @@ const moveMembers = defineCommand({
     // Update the cluster file before looking for a leader. An election may need the votes of the moved scribes, and
     // workers find those scribes by rereading the file.
     const addresses = new Set([...moved.map((member) => member.address), ...access.scribes]);
-    if (settings.peers.length === 0) await writeContacts(settings.cluster, [...addresses].slice(0, MAX_SCRIBES));
+    if (settings.peers.length === 0)
+      await writeContacts(settings.cluster ?? DEFAULT_CLUSTER_FILE, [...addresses].slice(0, MAX_SCRIBES));
     const known = { ...access, scribes: [...addresses] };
     let leader = await findLeader(known, ELECTION_TIMEOUT_MILLIS);
     for (const member of moved) {
@@ -329,7 +322,7 @@ const setQuorums = defineCommand({
   name: 'quorums',
   summary: 'set how many scribes commit an entry and elect a leader, or go back to majorities',
   examples: ['--cluster data/cluster.json --commit-quorum 2 --vote-quorum 4'],
-  options: { ...clusterOptions, ...quorumChoice, ...changeOptions },
+  options: { ...contactOptions, ...quorumChoice, ...changeOptions },
   async run(settings) {
     const quorums = chosenQuorums(settings);
     if (quorums === null) throw badOption('give either --commit-quorum with --vote-quorum, or --majorities');

@@ -10,7 +10,7 @@ import { contactsOf } from '../../../ops/operator/files/cluster-file.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { machineSettings, readSettings, settingsOption } from '../../options/machine-settings.ts';
 import { badOption, directoryPath, filePath, type Settings } from '../../options/options.ts';
-import { accessOptions, allowBuffered, isClusterGiven, json, machineAt, readCluster } from '../../options/shared.ts';
+import { allowBuffered, clusterOptions, isClusterGiven, json, machineAt, readCluster } from '../../options/shared.ts';
 import { formatCount, note, print, printJson, stepProgress } from '../../output.ts';
 import { archiveKey, archiveSource, until } from '../../services/archive/options.ts';
 
@@ -24,11 +24,10 @@ const options = {
     description: 'Settings of --baseline; by default the same as --machine-settings.',
   }),
   dir: directoryPath({ description: 'Read the log from the directory of a stopped scribe, or from a copy of it.' }),
-  cluster: filePath({ description: "Cluster file: read the log from this running cluster's archive and scribes." }),
   from: archiveSource({ description: 'Read the log from this archive only: s3://BUCKET/PREFIX or a folder.' }),
   until,
   archiveKey,
-  ...accessOptions,
+  ...clusterOptions,
   allowBuffered,
   json,
 };
@@ -58,7 +57,7 @@ export const replay = defineCommand({
     const { machine, baseline, dir, from, json: asJson } = settings;
     if (machine === undefined) throw badOption('--machine is needed');
     if ([dir, isClusterGiven(settings), from].filter(Boolean).length !== 1)
-      throw badOption('give exactly one of --dir, --cluster and --from');
+      throw badOption('give exactly one of --dir, --peers, --cluster and --from');
     if (settings.until !== undefined && from === undefined) throw badOption('--until requires --from');
     if (settings.baselineSettings !== undefined && baseline === undefined)
       throw badOption('--baseline-settings needs --baseline');

@@ -6,7 +6,7 @@ import { exportSnapshot } from '../../../ops/operator/archive/export.ts';
 import { findSnapshots, takeSnapshot } from '../../../ops/operator/control/snapshots.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, filePath, outputPath, toggle } from '../../options/options.ts';
-import { accessOptions, cluster, json, readContacts } from '../../options/shared.ts';
+import { clusterOptions, json, readContacts } from '../../options/shared.ts';
 import { formatBytes, formatTable, note, print, printJson, stepProgress } from '../../output.ts';
 
 const parent = 'snapshot';
@@ -17,8 +17,7 @@ const takeSnapshotCommand = defineCommand({
   summary: 'make a worker take a snapshot now',
   examples: ['--cluster data/cluster.json'],
   options: {
-    cluster,
-    ...accessOptions,
+    ...clusterOptions,
     compact: toggle({ description: 'Immediately drop the log up to the snapshot, even if readers still need it.' }),
     json,
   },
@@ -38,7 +37,7 @@ const listSnapshots = defineCommand({
   name: 'list',
   summary: 'show the newest snapshot on each scribe',
   examples: ['--cluster data/cluster.json'],
-  options: { cluster, ...accessOptions, json },
+  options: { ...clusterOptions, json },
   async run({ json: asJson, ...access }) {
     const found = (await findSnapshots(await readContacts(access))).map((asked) => {
       const { scribeId = null, snapshot = null } = scribeIn(asked) ?? {};
@@ -63,8 +62,7 @@ const exportSnapshotCommand = defineCommand({
   summary: 'write the newest snapshot as an archive, from which `init --from` makes a new cluster',
   examples: ['--cluster data/cluster.json --out monday'],
   options: {
-    cluster,
-    ...accessOptions,
+    ...clusterOptions,
     out: outputPath({
       description: 'Where to write the export: a folder or s3://BUCKET/PREFIX. It must not contain an archive yet.',
     }),

@@ -10,7 +10,7 @@ import { upgradeMachine } from '../../../ops/operator/control/upgrade-code.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { readSettings, settingsOption } from '../../options/machine-settings.ts';
 import { badOption, filePath, toggle } from '../../options/options.ts';
-import { accessOptions, cluster, json, readContacts, workers } from '../../options/shared.ts';
+import { clusterOptions, json, readContacts, workers } from '../../options/shared.ts';
 import { print, printJson } from '../../output.ts';
 import { dryRun, statePath } from '../../services/typed/state.ts';
 
@@ -30,9 +30,8 @@ const options = {
       'Only try the new module on a copy of the state; for a typed machine, print the state before and after.',
   }),
   path: statePath({ description: 'Which part of the state --dry-run shows, as in `scriptorium state`.' }),
-  cluster,
   workers,
-  ...accessOptions,
+  ...clusterOptions,
   json,
 };
 

@@ -45,10 +45,9 @@ import { parseGoal } from '../../../tools/tune/goal.ts';
 import { describeRun } from '../../bench-table.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { abortOnStopSignal } from '../../lifetime.ts';
-import { reachCluster } from '../../options/cluster-contacts.ts';
+import { clusterContacts, reachCluster } from '../../options/cluster-contacts.ts';
 import {
   address,
-  addresses,
   badOption,
   choice,
   directoryPath,
@@ -62,7 +61,7 @@ import {
   text,
   toggle,
 } from '../../options/options.ts';
-import { allowBuffered, tls, transport } from '../../options/shared.ts';
+import { allowBuffered, isClusterGiven, transport } from '../../options/shared.ts';
 import { print } from '../../output.ts';
 import { allowLogGrowth, loadOn, measureWhereAsked, type RunContext } from './load-host.ts';
 import { machineOf, machineOptions } from './machine-options.ts';
@@ -100,11 +99,7 @@ const options = {
     choices: ['auto', 'append', 'synthetic', 'set', 'kv', 'journal'],
   }),
   ...machineOptions,
-  cluster: filePath({
-    description: 'Cluster file of a running cluster to measure; by default a temporary cluster is started.',
-  }),
-  workers: addresses({ description: 'Addresses of the workers of a running cluster, if there is no cluster file.' }),
-  tls,
+  ...clusterContacts,
   loadOn,
   allowLogGrowth,
   redis: address({ description: 'For --workload kv: the address of a running worker or Redis server to measure.' }),
@@ -260,7 +255,7 @@ function planOf(settings: BenchSettings): Plan {
   return curves({ p99Micros: p99Of(settings.p99)!, seconds: settings.seconds ?? 120, calls: steps });
 }
 
-const namesCluster = ({ cluster, workers }: BenchSettings): boolean => cluster !== undefined || workers.length > 0;
+const namesCluster = (settings: BenchSettings): boolean => isClusterGiven(settings) || settings.workers.length > 0;
 
 /**
  * Resolves `--workload auto`. With `--against`, the workload is `set`, because a comparison is fair only if every store
@@ -379,7 +374,7 @@ async function check(settings: BenchSettings): Promise<void> {
   const { redis, verify } = settings;
   const workload = workloadOf(settings);
   const isRunning = namesCluster(settings);
-  const flag = settings.cluster === undefined ? '--workers' : '--cluster';
+  const flag = settings.cluster !== undefined ? '--cluster' : settings.peers.length > 0 ? '--peers' : '--workers';
   const { against, batch, valueBytes, reader } = settings;
   const shapesLoad = settings.workload !== 'auto' || [against, batch, valueBytes].flat().length > 0;
   if (workload === 'machine' && (shapesLoad || reader || verify === 'always'))
@@ -389,7 +384,7 @@ async function check(settings: BenchSettings): Promise<void> {
   if (redis !== undefined && workload !== 'kv') throw badOption('--redis requires --workload kv');
   if (isRunning && workload !== 'machine' && workload !== 'set' && workload !== 'synthetic')
     throw badOption(`${flag} requires --workload synthetic or set${workload === 'kv' ? '; for kv, use --redis' : ''}`);
-  if (workload === 'synthetic' && !isRunning) throw badOption('--workload synthetic requires --cluster');
+  if (workload === 'synthetic' && !isRunning) throw badOption('--workload synthetic requires --peers or --cluster');
   if (settings.reader && (workload === 'kv' || isRunning))
     throw badOption('--reader needs a log of its own; it cannot be combined with --workload kv or a running cluster');
   if (verify === 'always' && isRunning)

@@ -40,17 +40,9 @@ import type { FaultRecord } from '../../../tools/stress/timeline.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { abortOnStopSignal } from '../../lifetime.ts';
 import { reachCluster } from '../../options/cluster-contacts.ts';
-import {
-  badOption,
-  choice,
-  choices,
-  directoryPath,
-  filePath,
-  integer,
-  type Settings,
-  toggle,
-} from '../../options/options.ts';
-import { tls } from '../../options/shared.ts';
+import { badOption, choice, choices, directoryPath, integer, type Settings, toggle } from '../../options/options.ts';
+import { dashed } from '../../options/settings.ts';
+import { clusterOptions, isClusterGiven } from '../../options/shared.ts';
 import { formatCount, formatTable, note, print, progressLine } from '../../output.ts';
 import { machineOf, machineOptions } from './machine-options.ts';
 
@@ -85,10 +77,7 @@ const options = {
     description:
       'Allow the power-loss fault to force a reboot of all hosts of a fleet, which affects everything that runs there.',
   }),
-  cluster: filePath({
-    description: 'Cluster file: write to this running cluster and check it; faults are injected only if it is a fleet.',
-  }),
-  tls,
+  ...clusterOptions,
   experiment: choice({
     description:
       'Instead of a normal run, repeat a Jepsen test of NATS 2.12.1, and count the acknowledged writes that are ' +
@@ -170,18 +159,18 @@ async function experiment(
 }
 
 /** Returns the faults that `--faults` names, an empty list if the flag is absent, or null for `--faults none`. */
-function namedFaults(
-  { faults, cluster, allowReboot, embedded }: Settings<typeof options>,
-  machine: UserMachine | null,
-): FaultName[] | null {
+function namedFaults(settings: Settings<typeof options>, machine: UserMachine | null): FaultName[] | null {
+  const { faults, allowReboot, embedded } = settings;
   const named = faults.filter((name) => name !== 'none');
   for (const name of named) {
     const why = whyUnsupported(name, embedded, machine);
     if (why !== null) throw badOption(`--faults ${name}: ${why}`);
   }
   if (named.length === faults.length) return named;
-  if (cluster === undefined || named.length > 0 || allowReboot)
-    throw badOption('--faults none requires --cluster, and cannot be combined with other faults or --allow-reboot');
+  if (!isClusterGiven(settings) || named.length > 0 || allowReboot)
+    throw badOption(
+      '--faults none requires --peers or --cluster, and cannot be combined with other faults or --allow-reboot',
+    );
   return null;
 }
 
@@ -196,9 +185,9 @@ async function fleetToStress(settings: Settings<typeof options>, machine: UserMa
   const fleet = cluster === undefined ? null : await Fleet.beside(cluster);
   if (fleet !== null) return fleet;
   if (allowReboot) throw badOption('--allow-reboot requires --cluster to name a fleet made by `scriptorium fleet up`');
-  if (cluster !== undefined && faults.length > 0)
+  if (isClusterGiven(settings) && faults.length > 0)
     throw badOption(
-      `--faults: ${cluster} does not belong to a fleet made by \`scriptorium fleet up\`, so its hosts are unknown; ` +
+      `--faults: ${cluster ?? 'the cluster'} does not belong to a fleet made by \`scriptorium fleet up\`, so its hosts are unknown; ` +
         'leave out --faults, and inject the faults yourself',
     );
   const mounting = faults.find((name) => MOUNTING_FAULTS.includes(name));
@@ -210,16 +199,17 @@ async function fleetToStress(settings: Settings<typeof options>, machine: UserMa
 /**
  * Returns the workloads in `--workloads` that use named logs. Throws BAD_OPTION if they conflict with other options.
  */
-function logWorkloads({ workloads, cluster }: Settings<typeof options>): (typeof LOG_WORKLOADS)[number][] {
+function logWorkloads(settings: Settings<typeof options>): (typeof LOG_WORKLOADS)[number][] {
+  const { workloads } = settings;
   const named = LOG_WORKLOADS.filter((name) => workloads.includes(name));
   if (named.length > 0 && workloads.includes('store'))
     throw badOption('--workloads store cannot be combined with other workloads, which need a different state machine');
-  if (named.length > 0 && cluster !== undefined)
-    throw badOption(`--workloads ${named.join()} cannot be combined with --cluster: it starts its own cluster`);
+  if (named.length > 0 && isClusterGiven(settings))
+    throw badOption(`--workloads ${named.join()} cannot be combined with a running cluster: it starts its own`);
   return named;
 }
 
-/** Starts a temporary cluster, or connects to the running cluster of `--cluster` and prepares it for the run. */
+/** Starts a temporary cluster, or connects to the running cluster that the options name and prepares it for the run. */
 async function openTarget(
   settings: Settings<typeof options>,
   { fleet, seed, directory }: { readonly fleet: Fleet | null; readonly seed: number; readonly directory: string },
@@ -228,7 +218,7 @@ async function openTarget(
   const { cluster, allowReboot, allowRandomCommands, embedded: isEmbedded } = settings;
   const faults = namedFaults(settings, machine) ?? [];
   const named = logWorkloads(settings);
-  if (cluster === undefined)
+  if (!isClusterGiven(settings))
     return await startOwnCluster({
       seed,
       faults:
@@ -240,7 +230,7 @@ async function openTarget(
       directory,
     });
   if (fleet !== null) await healFleet(fleet);
-  const { contacts, tls: certificates } = await reachCluster({ cluster, workers: [], tls: settings.tls });
+  const { contacts, tls: certificates } = await reachCluster({ ...settings, workers: [] });
   const joined = await joinCluster(cluster, contacts, certificates, machine);
   const onLeftOut = (fault: FaultName, reason: string): void => note(`skipping the fault ${fault}: ${reason}`);
   const target =
@@ -279,11 +269,11 @@ export const stress = defineCommand({
   ],
   options,
   async run(settings) {
-    const { seconds, seed: chosen, faults, cluster, outDir, experiment: repeated, writes, faultCount } = settings;
-    if (cluster !== undefined && repeated !== 'none')
-      throw badOption('--experiment cannot be combined with --cluster: it starts its own cluster');
-    if (settings.embedded && (cluster !== undefined || repeated !== 'none'))
-      throw badOption('--embedded cannot be combined with --cluster or --experiment');
+    const { seconds, seed: chosen, faults, outDir, experiment: repeated, writes, faultCount } = settings;
+    if (isClusterGiven(settings) && repeated !== 'none')
+      throw badOption('--experiment cannot be combined with --peers or --cluster: it starts its own cluster');
+    if (settings.embedded && (isClusterGiven(settings) || repeated !== 'none'))
+      throw badOption('--embedded cannot be combined with --peers, --cluster or --experiment');
     const seed = chosen ?? Math.floor(random() * 2 ** 32);
     if (settings.machine !== undefined && (settings.workloads.length > 0 || repeated !== 'none'))
       throw badOption('--machine cannot be combined with --workloads or --experiment');
@@ -312,7 +302,9 @@ export const stress = defineCommand({
       `scriptorium stress --seed ${seed} --seconds ${seconds}`,
       ...(faults.length === 0 ? [] : [`--faults ${faults.join()}`]),
       ...(named.length === 0 ? [] : [`--workloads ${named.join()}`]),
-      ...(cluster === undefined ? [] : [`--cluster ${cluster}`]),
+      ...(['cluster', 'peers', 'secretFile', 'tls'] as const).flatMap((name) =>
+        String(settings[name] ?? '') === '' ? [] : `--${dashed(name)} ${settings[name]}`,
+      ),
       ...(['machine', 'calls'] as const).flatMap((name) => (settings[name] ? `--${name} ${settings[name]}` : [])),
       ...(settings.machineSettings ? [sh`--machine-settings ${settings.machineSettings}`] : []),
       ...(settings.allowRandomCommands ? ['--allow-random-commands'] : []),

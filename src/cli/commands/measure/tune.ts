@@ -44,7 +44,7 @@ import {
   type Settings,
   toggle,
 } from '../../options/options.ts';
-import { allowBuffered, tls, transport } from '../../options/shared.ts';
+import { allowBuffered, clusterOptions, isClusterGiven, transport } from '../../options/shared.ts';
 import { formatCount, formatMicros, formatTable, note, print } from '../../output.ts';
 import { basePort, checkSpace, checkWritable, defaultDiskDirectory } from './bench.ts';
 import { allowLogGrowth, loadOn, measureWhereAsked, type RunContext } from './load-host.ts';
@@ -67,9 +67,7 @@ const target: Option<Goal> = {
 };
 
 const options = {
-  cluster: filePath({
-    description: 'Cluster file: tune this running cluster; by default a temporary cluster is started.',
-  }),
+  ...clusterOptions,
   apply: toggle({
     description:
       'Apply the best setting to the running cluster, measure again, and keep the setting unless it is worse.',
@@ -78,7 +76,6 @@ const options = {
     description: 'Undo everything that --apply has set, without measuring. In a fleet, servers restart one by one.',
   }),
   ...machineOptions,
-  tls,
   loadOn,
   allowLogGrowth,
   dir: directoryPath({
@@ -153,7 +150,7 @@ async function openSubject(settings: TuneSettings, machine: UserMachine | null, 
     return { ...log, workload: 'journal', isRunning: false, use: (setting) => log.reopen(asOptions(setting)) };
   }
   const workload = machine && (machine.isTyped ? 'typed' : 'bytes');
-  if (settings.cluster !== undefined) {
+  if (isClusterGiven(settings)) {
     const { contacts, tls: certificates } = await reachCluster({ ...settings, workers: [] });
     const { use } = await serversOf(contacts, settings.apply);
     await use(null); // applies no setting, but fails before any load if the user is not allowed to change settings
@@ -231,7 +228,7 @@ export async function measureTuning(settings: TuneSettings, context: RunContext)
   const failures: unknown[] = [];
   try {
     note(
-      settings.cluster === undefined
+      !isClusterGiven(settings)
         ? `tune: keeps the disk and the processors busy for about ${seconds} s; press Ctrl-C for the results so far`
         : `tune: keeps the cluster busy for about ${seconds} s; its settings are restored ` +
             (settings.apply ? 'afterwards, unless a better setting is confirmed' : 'afterwards, even on a failure'),
@@ -254,13 +251,15 @@ export const tune = defineCommand({
   options,
   async run(settings) {
     const { out, html, cluster, journal, dir, apply, undo } = settings;
-    if (cluster !== undefined && (journal || dir !== undefined))
-      throw badOption('--journal and --dir cannot be combined with --cluster: a running cluster uses its own disks');
+    if (isClusterGiven(settings) && (journal || dir !== undefined))
+      throw badOption(
+        '--journal and --dir cannot be combined with --peers or --cluster: a running cluster uses its own disks',
+      );
     if (journal && settings.machine !== undefined)
       throw badOption('--journal has no state machine: leave out --machine');
     if (apply && undo) throw badOption('--apply cannot be combined with --undo');
-    if ((apply || undo) && cluster === undefined) throw badOption('--apply and --undo need --cluster');
-    const fleet = apply || undo ? await Fleet.beside(cluster!) : null;
+    if ((apply || undo) && !isClusterGiven(settings)) throw badOption('--apply and --undo need --peers or --cluster');
+    const fleet = (apply || undo) && cluster !== undefined ? await Fleet.beside(cluster) : null;
     if (undo) {
       if (fleet !== null) await removeStored(fleet);
       await keepOnServers(settings, null);

@@ -4,7 +4,7 @@
 import { skipEntry } from '../../../ops/operator/control/skip.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, integer } from '../../options/options.ts';
-import { accessOptions, cluster, json, readContacts, workers } from '../../options/shared.ts';
+import { clusterOptions, json, readContacts, workers } from '../../options/shared.ts';
 import { print, printJson } from '../../output.ts';
 
 const options = {
@@ -13,8 +13,7 @@ const options = {
     minimum: 1,
     maximum: Number.MAX_SAFE_INTEGER,
   }),
-  cluster,
-  ...accessOptions,
+  ...clusterOptions,
   workers,
   json,
 };

@@ -137,7 +137,7 @@ export const unsafeRecover = defineCommand({
     if (own === null && plan.archive !== null)
       note('the new cluster is not archived until its workers are started with --archive');
     if (asJson) printJson(file);
-    else print(`made cluster ${file.clusterId} in ${into}; start its scribe, and workers with its cluster.json`);
+    else print(`made cluster ${file.clusterId} in ${into}; start its scribe with peers whose directories are empty`);
     return EXIT.done;
   },
 });

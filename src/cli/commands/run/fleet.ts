@@ -14,7 +14,6 @@ import { DEFAULT_PORT, fleetUp } from '../../../tools/fleet/up.ts';
 import { fleetUpgrade } from '../../../tools/fleet/upgrade.ts';
 import { type Command, defineCommand, EXIT } from '../../command.ts';
 import { abortOnStopSignal } from '../../lifetime.ts';
-import { FLEET_CLUSTER_FILE } from '../../options/cluster-contacts.ts';
 import {
   badOption,
   directoryPath,
@@ -26,6 +25,7 @@ import {
   list,
   toggle,
 } from '../../options/options.ts';
+import { FLEET_CLUSTER_FILE } from '../../options/shared.ts';
 import { formatTable, note, print, printable } from '../../output.ts';
 import { archiveSource, hold, startEmptyBeside } from '../../services/archive/options.ts';
 import { forWorkers, workerOptions } from './fleet-workers.ts';

@@ -4,8 +4,9 @@ import { adminOfNode } from '../../../ops/admin/nodes.ts';
 import { startByPeers } from '../../by-peers.ts';
 import { defineCommand } from '../../command.ts';
 import { createLogger } from '../../logger.ts';
-import { address, addresses, badOption, directoryPath, filePath } from '../../options/options.ts';
+import { address, badOption, directoryPath } from '../../options/options.ts';
 import { peerCount, peerOptions } from '../../options/peer-options.ts';
+import { insecure } from '../../options/server-options.ts';
 import { scribeRole, storageOptions } from './scribe.ts';
 import { runWorker, workerOptions } from './worker.ts';
 
@@ -27,14 +28,9 @@ export const node = defineCommand({
         'Address to listen on. The default is the port of --address on all interfaces, or --address itself if that ' +
         'is a loopback address.',
     }),
-    peers: addresses({
-      description: 'Addresses of all nodes; listing this node is optional. Omit the option for a single-node cluster.',
-    }),
+    ...peerOptions,
     peerCount,
-    secretFile: filePath({
-      description: 'File with the secret from which all certificates are made. A single node on loopback needs none.',
-    }),
-    previousSecretFile: peerOptions.previousSecretFile,
+    insecure,
     ...storageOptions,
     ...workerOptions,
   },

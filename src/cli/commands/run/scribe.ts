@@ -1,8 +1,8 @@
 /**
  * `scribe`: runs a server that stores one copy of the log, until it is stopped or its journal fails.
  *
- * A scribe learns its identity in one of two ways: from a directory that `init` or `--join` has formatted (`byFiles`),
- * or by forming or joining a cluster with `--peers` (`byPeers`).
+ * With `--peers`, the scribe forms or joins its cluster by itself (`byPeers`). With a cluster file, it belongs to the
+ * existing cluster that the file names, and an operator changes the members (`byFile`).
  */
 
 import { existsSync } from 'node:fs';
@@ -17,7 +17,7 @@ import { describeTransport } from '../../../net/links/links.ts';
 import { ScribeNode } from '../../../node/scribe/node.ts';
 import { startAdminServer } from '../../../ops/admin/admin-server.ts';
 import { adminOfScribe } from '../../../ops/admin/nodes.ts';
-import { type ClusterFile, formatNonVoter, readClusterFile } from '../../../ops/operator/files/cluster-file.ts';
+import { formatNonVoter, readClusterFile } from '../../../ops/operator/files/cluster-file.ts';
 import type { WriteOptions } from '../../../storage/journal-types.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { announce, orStop, serve } from '../../lifetime.ts';
@@ -27,20 +27,23 @@ import {
   badOption,
   choice,
   directoryPath,
-  filePath,
   identifier,
   integer,
   type Settings,
+  toggle,
 } from '../../options/options.ts';
-import { peerCount, peerOptions, peersIn } from '../../options/peer-options.ts';
-import { electionTimeoutMillis, lease, securityOf, securityOptions, zone } from '../../options/server-options.ts';
+import { peerCount } from '../../options/peer-options.ts';
+import { electionTimeoutMillis, insecure, lease, securityOf, zone } from '../../options/server-options.ts';
 import {
   admin,
   advertise,
   allowBuffered,
+  clusterOptions,
+  isByPeers,
   json,
   logLevel,
   reservedDescriptors,
+  segmentMebibytes,
   transport,
 } from '../../options/shared.ts';
 
@@ -80,6 +83,11 @@ function writing(settings: Required<Omit<WriteOptions, 'lingerBytes' | 'windowBy
 
 /** The options for a scribe's storage. The command `scriptorium node` uses them too. */
 export const storageOptions = {
+  neverForm: toggle({
+    description:
+      'Never form a new cluster: a blank --dir only joins the cluster of its peers, and waits if they are all blank.',
+  }),
+  segmentMebibytes,
   allowBuffered,
   ...writeOptions,
   maxUnarchivedMib: integer({
@@ -102,24 +110,23 @@ export const storageOptions = {
 };
 
 const options = {
-  dir: directoryPath({ description: "The scribe's directory, formatted by `scriptorium init`, --join or --peers." }),
-  join: filePath({
+  dir: directoryPath({ description: "The scribe's directory." }),
+  ...clusterOptions,
+  peerCount,
+  insecure,
+  id: identifier({
     description:
-      'Cluster file of the cluster to join. A blank --dir is formatted for a non-voter with the id --id, which then ' +
+      'With --cluster: the id of the scribe; by default the name of --dir. A blank --dir becomes a non-voter, which ' +
       'waits for `scriptorium members add` or `scriptorium members replace`.',
   }),
-  id: identifier({ description: 'With --join: the id of the new scribe.' }),
   listen: address({
     description:
-      'Address to listen on. Without certificates, it must be a loopback address. The default is the address in ' +
-      'the cluster file next to --dir.',
+      "Address to listen on. The default is the scribe's address in --peers or in the cluster file, which may also " +
+      'lie next to --dir.',
   }),
   advertise,
   admin,
   zone,
-  ...peerOptions,
-  peerCount,
-  ...securityOptions,
   reservedDescriptors,
   transport,
   ...storageOptions,
@@ -128,29 +135,6 @@ const options = {
   logLevel,
   json,
 };
-
-/** The identity that a cluster file gives a scribe. `address` is undefined if the file does not list the scribe yet. */
-interface Expected {
-  readonly clusterId: string;
-  readonly scribeId: string;
-  readonly address: string | undefined;
-}
-
-/** Looks up a scribe in the `cluster.json` next to its directory. The name of the directory is the scribe's id. */
-async function listed(directory: string): Promise<Expected | undefined> {
-  const full = resolve(directory);
-  const file = join(dirname(full), 'cluster.json');
-  if (!existsSync(file)) return undefined;
-  const { clusterId, scribes } = await readClusterFile(file);
-  const member = scribes.find(({ scribeId }) => scribeId === basename(full));
-  return member === undefined ? undefined : { clusterId, scribeId: member.scribeId, address: member.address };
-}
-
-const named = ({ clusterId, scribes }: ClusterFile, scribeId: string): Expected => ({
-  clusterId,
-  scribeId,
-  address: scribes.find((member) => member.scribeId === scribeId)?.address,
-});
 
 type OwnSettings = Pick<
   Settings<typeof options>,
@@ -161,6 +145,8 @@ type OwnSettings = Pick<
 export const scribeRole = (settings: OwnSettings, directory: string, logger: Logger): ScribeRole => ({
   directory,
   allowBuffered: settings.allowBuffered,
+  segmentBytes: settings.segmentMebibytes * 1024 * 1024,
+  neverForm: settings.neverForm,
   start: (place) =>
     ScribeNode.start({
       directory,
@@ -177,40 +163,46 @@ export const scribeRole = (settings: OwnSettings, directory: string, logger: Log
     }),
 });
 
-/** Starts a scribe on a formatted directory. With `--join`, a blank directory is formatted first. */
-async function byFiles(settings: Settings<typeof options>, dir: string, log: Logger) {
-  const { listen, join: clusterFile, id } = settings;
-  if ((clusterFile === undefined) !== (id === undefined)) throw badOption('--join and --id must be given together');
-  const cluster = clusterFile === undefined ? null : await readClusterFile(clusterFile);
-  if (cluster === null && existsSync(join(dir, 'cluster.json')))
+/**
+ * Starts a scribe of the cluster in `--cluster`, or else in the `cluster.json` next to its directory. Only with
+ * `--cluster` is a blank directory formatted, and then for a non-voter.
+ */
+async function byFile(settings: Settings<typeof options>, dir: string, log: Logger) {
+  const { listen, cluster: given, id } = settings;
+  const name = id ?? basename(resolve(dir));
+  const path = given ?? join(dirname(resolve(dir)), 'cluster.json');
+  if (given === undefined && id !== undefined) throw badOption('--id requires --cluster');
+  if (given === undefined && existsSync(join(dir, 'cluster.json')))
     throw badOption(
       `--dir: ${dir} is the directory of a whole cluster; give the directory of one scribe, such as ${join(dir, 'a')}`,
     );
-  if (cluster === null && !existsSync(dir)) throw badOption(`--dir: the directory ${dir} does not exist`);
-  const expected = cluster === null || id === undefined ? await listed(dir) : named(cluster, id);
-  const formatToJoin =
-    cluster === null || id === undefined
-      ? null
-      : () => formatNonVoter(cluster, id, dir, { allowBuffered: settings.allowBuffered });
-  const listenAddress = listen ?? expected?.address;
+  if (given === undefined && !existsSync(dir))
+    throw badOption(`--dir: the directory ${dir} does not exist; to form or join a cluster, give --peers`);
+  const cluster = given !== undefined || existsSync(path) ? await readClusterFile(path) : null;
+  const member = cluster?.scribes.find(({ scribeId }) => scribeId === name);
+  const listenAddress = listen ?? member?.address;
   if (listenAddress === undefined)
-    throw badOption(`--listen is needed: no cluster.json next to ${dir} lists the scribe ${basename(resolve(dir))}`);
+    throw badOption(`--peers or --listen is needed: no cluster file lists the scribe ${name}`);
   const security = await securityOf(settings, resolve(dir), {
     log,
-    command: `scriptorium certificate scribe ${basename(resolve(dir))}`,
+    command: `scriptorium certificate scribe ${name}`,
   });
   await waitForAddresses([listenAddress, settings.admin], log);
+  // Make the start fail if the directory belongs to another scribe, as after copying the wrong directory (R26).
+  const identity = {
+    ...(cluster !== null && (given ?? member) !== undefined && { clusterId: cluster.clusterId }),
+    ...((id ?? member) !== undefined && { scribeId: name }),
+  };
   const place = {
-    // Makes the start fail if the directory belongs to another scribe, as after copying the wrong directory (R26).
-    ...(expected === undefined ? {} : { identity: { clusterId: expected.clusterId, scribeId: expected.scribeId } }),
+    identity,
     ...splitAddress(listenAddress),
-    advertise: settings.advertise ?? (isAnyHost(splitAddress(listenAddress).host) ? expected?.address : undefined),
+    advertise: settings.advertise ?? (isAnyHost(splitAddress(listenAddress).host) ? member?.address : undefined),
     tls: security,
   };
-  const { start } = scribeRole(settings, dir, log);
+  const { start, allowBuffered, segmentBytes } = scribeRole(settings, dir, log);
   const node = await start(place).catch(async (error: unknown) => {
-    if (formatToJoin === null || !isScriptoriumError(error) || error.code !== 'NOT_FORMATTED') throw error;
-    await formatToJoin();
+    if (given === undefined || !isScriptoriumError(error) || error.code !== 'NOT_FORMATTED') throw error;
+    await formatNonVoter(cluster!, name, dir, { allowBuffered, segmentBytes: segmentBytes! });
     return await start(place);
   });
   return { node, security, ended: node.failed, whyNotReady: () => node.status().notReady, stop: () => node.stop() };
@@ -220,6 +212,7 @@ async function byFiles(settings: Settings<typeof options>, dir: string, log: Log
  * Starts a scribe that forms or joins its cluster through `--peers`. Resolves with null if a stop signal comes first.
  */
 async function byPeers(settings: Settings<typeof options>, dir: string, log: Logger) {
+  if (settings.id !== undefined) throw badOption('--id requires --cluster');
   const { startByPeers } = await import('../../by-peers.ts');
   const running = await startByPeers(settings, { scribe: scribeRole(settings, dir, log), worker: null }, log);
   if (running === null) return null;
@@ -236,9 +229,9 @@ async function byPeers(settings: Settings<typeof options>, dir: string, log: Log
 export const scribe = defineCommand({
   name: 'scribe',
   examples: [
-    '--dir data/a',
-    '--dir data/d --join data/cluster.json --id d --listen 127.0.0.1:7104',
     '--dir /data --peers s-0.s:7101,s-1.s:7101,s-2.s:7101 --secret-file /secret/token',
+    '--dir /data --peers s-0.s:7101,s-1.s:7101,s-2.s:7101 --tls /etc/scriptorium/tls --never-form',
+    '--dir data/d --cluster data/cluster.json --listen 127.0.0.1:7104',
   ],
   options,
   isServer: true,
@@ -249,8 +242,7 @@ export const scribe = defineCommand({
     const log = createLogger('scribe', settings.logLevel);
     if (settings.peerCount !== undefined && settings.peers.length === 0)
       throw badOption('--peer-count requires --peers');
-    const peers = peersIn(settings, ['join', 'id', 'tls', 'insecure']);
-    const running = await (peers === null ? byFiles : byPeers)(settings, dir, log);
+    const running = await (isByPeers(settings) ? byPeers : byFile)(settings, dir, log);
     if (running === null) return EXIT.done;
     const { node, security, ended, whyNotReady, stop } = running;
     const answers = adminOfScribe(node, security);

@@ -235,7 +235,7 @@ export const status = defineCommand({
   examples: [
     '--cluster data/cluster.json',
     '--peers a:7101 --secret-file token',
-    '--scribes 127.0.0.1:7101,127.0.0.1:7102 --json',
+    '--peers 127.0.0.1:7101,127.0.0.1:7102 --json',
   ],
   options,
   async run(settings) {

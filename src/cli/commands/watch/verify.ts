@@ -5,8 +5,8 @@ import { newestConfiguration } from '../../../ops/operator/control/members.ts';
 import { contactsOf } from '../../../ops/operator/files/cluster-file.ts';
 import { verifyBlobs } from '../../../ops/operator/offline/offline-data-blobs.ts';
 import { defineCommand, EXIT } from '../../command.ts';
-import { badOption, directoryPath, filePath } from '../../options/options.ts';
-import { accessOptions, type ClusterAccess, isClusterGiven, json, readCluster } from '../../options/shared.ts';
+import { badOption, directoryPath } from '../../options/options.ts';
+import { type ClusterAccess, clusterOptions, isClusterGiven, json, readCluster } from '../../options/shared.ts';
 import { formatTable, print, printJson } from '../../output.ts';
 import { describeVerdict, inspectJournal } from './inspect.ts';
 
@@ -14,8 +14,7 @@ const options = {
   dir: directoryPath({
     description: "A scribe's directory: read and check every block, without writing anything.",
   }),
-  cluster: filePath({ description: "Cluster file: compare the committed logs of this running cluster's scribes." }),
-  ...accessOptions,
+  ...clusterOptions,
   json,
 };
 
@@ -72,9 +71,10 @@ export const verify = defineCommand({
   examples: ['--dir data/a', '--cluster data/cluster.json'],
   options,
   async run({ dir, json: asJson, ...access }) {
-    if (dir !== undefined && isClusterGiven(access)) throw badOption('--dir cannot be combined with --cluster');
+    if (dir !== undefined && isClusterGiven(access))
+      throw badOption('--dir cannot be combined with --peers or --cluster');
     if (dir !== undefined) return (await verifyDirectory(dir, asJson)) ? EXIT.done : EXIT.foundWrong;
     if (isClusterGiven(access)) return (await verifyCluster(access, asJson)) ? EXIT.done : EXIT.foundWrong;
-    throw badOption('--dir or --cluster is needed');
+    throw badOption('--dir, --peers or --cluster is needed');
   },
 });

@@ -25,9 +25,8 @@ import { MAX_RETENTION_DAYS } from '../../../wire/configuration.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { badOption, filePath, integer, toggle, url } from '../../options/options.ts';
 import {
-  accessOptions,
   type ClusterAccess,
-  cluster,
+  clusterOptions,
   isClusterGiven,
   json,
   readContacts,
@@ -95,9 +94,8 @@ const set = defineCommand({
       unit: 'days',
     }),
     archiveKey: filePath({ description: 'File with a new key, which all workers must have; unchanged by default.' }),
-    cluster,
     workers,
-    ...accessOptions,
+    ...clusterOptions,
     json,
   },
   optionalOperand: 'archive',
@@ -122,7 +120,7 @@ const off = defineCommand({
   name: 'off',
   summary: 'stop archiving; what is in the store stays there',
   examples: ['--cluster data/cluster.json'],
-  options: { cluster, workers, ...accessOptions, json },
+  options: { workers, ...clusterOptions, json },
   async run(settings) {
     const contacts = await readContacts(settings, settings.workers);
     const leader = await findLeader(contacts);
@@ -185,17 +183,16 @@ const verify = defineCommand({
   examples: ['s3://backups/orders', '--cluster data/cluster.json --json'],
   options: {
     from: archiveSource({ description: 'The archive: s3://BUCKET/PREFIX or a folder.' }),
-    cluster: filePath({ description: 'Cluster file: verify the archive of this running cluster.' }),
     repair: toggle({
       description: "With --cluster: first rewrite damaged or missing objects from the scribes' copies.",
     }),
     archiveKey,
-    ...accessOptions,
+    ...clusterOptions,
     json,
   },
   optionalOperand: 'from',
   async run({ from, repair, archiveKey: keyFile, json: asJson, ...access }) {
-    if ((from === undefined) !== isClusterGiven(access)) throw badOption('give either a URL or --cluster');
+    if ((from === undefined) !== isClusterGiven(access)) throw badOption('give either a URL, or --peers or --cluster');
     if (repair && from !== undefined) throw badOption('--repair requires --cluster, whose scribes have intact copies');
     const contacts = repair ? await readContacts(access) : null;
     const place = from === undefined ? await archiveOf(access) : { url: from };

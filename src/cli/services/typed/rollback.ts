@@ -11,7 +11,7 @@ import { carryOut, planFor } from '../../../roll-back.ts';
 import { defineCommand, EXIT } from '../../command.ts';
 import { machineSettings, readSettings } from '../../options/machine-settings.ts';
 import { filePath, text, toggle } from '../../options/options.ts';
-import { accessOptions, cluster, json, machineAt, readContacts, workers } from '../../options/shared.ts';
+import { clusterOptions, json, machineAt, readContacts, workers } from '../../options/shared.ts';
 import { note, print, printable } from '../../output.ts';
 import { valueToJson } from './json.ts';
 
@@ -30,9 +30,8 @@ const options = {
       "On each worker's host, it must be in the same directory as the new module.",
   }),
   machineSettings,
-  cluster,
   workers,
-  ...accessOptions,
+  ...clusterOptions,
   json,
 };
 

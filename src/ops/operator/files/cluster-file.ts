@@ -1,7 +1,7 @@
 /**
  * Creates, reads and validates the cluster file, `cluster.json`, and formats the directories of scribes from it. The
- * file holds the cluster id and the initial scribes. `init` writes it once, so that every scribe starts with the same
- * first log entry. After that only the log defines the members, and the file serves to find the scribes.
+ * file holds the cluster id and the initial scribes. All of them are formatted from the same contents, and so start
+ * with the same first log entry. After that only the log defines the members, and the file serves to find the scribes.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -201,7 +201,7 @@ export async function formatScribe(
   if (file.recovered !== undefined)
     throw new ScriptoriumError(
       'BAD_OPTION',
-      'a scribe of a recovered cluster cannot be formatted with a new log; run `scriptorium scribe --join`',
+      'a scribe of a recovered cluster cannot be formatted with a new log; start it on a blank directory',
     );
   if (file.restored !== undefined)
     throw new ScriptoriumError(

@@ -3,7 +3,7 @@
  * - its holder's `tls.key` and `tls.crt`;
  * - copies of `ca.crt` and `revoked` from the certificate authority (authority.ts).
  *
- * The operator keeps the originals of all these directories below the folder that holds the cluster file, so that one
+ * The operator keeps the originals of all these directories below one folder, so that one
  * command can update them all. The operator then copies each directory to its host.
  */
 import { createPrivateKey, type X509Certificate } from 'node:crypto';
@@ -12,6 +12,7 @@ import { dirname, join } from 'node:path';
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { type CertifiedName, hostsIn, nameIn } from '../../../net/tls/certified-name.ts';
+import type { CertificateFiles } from '../../../net/tls/credentials.ts';
 import type { CertificateRequest } from '../../../net/tls/issue.ts';
 import { certificatesIn } from '../../../net/tls/signatures.ts';
 import type { ClusterFile } from '../files/cluster-file.ts';
@@ -67,6 +68,16 @@ export async function certify(
   return (await certificateAt(directory))!;
 }
 
+/** Writes a certificate that was derived from a secret into an existing directory. It replaces an earlier one. */
+export async function writeCertificate(
+  directory: string,
+  { key, certificates, bundle }: CertificateFiles,
+): Promise<void> {
+  await replaceFile(join(directory, 'ca.crt'), bundle);
+  await replaceFile(join(directory, 'tls.key'), key, OWNER_ONLY);
+  await replaceFile(join(directory, 'tls.crt'), certificates);
+}
+
 /**
  * Creates whichever of these a cluster does not have yet:
  * - the authority, in `authorityDirectory`;
@@ -79,7 +90,7 @@ export async function certify(
  *   authority already exists.
  */
 export async function certifyCluster(
-  { clusterId, scribes }: ClusterFile,
+  { clusterId, scribes }: Pick<ClusterFile, 'clusterId' | 'scribes'>,
   root: string,
   authorityDirectory: string,
   isOptional = false,

@@ -26,12 +26,11 @@ export async function checkRestore(
   // remaining ones now. An object cannot be repaired if the scribes have dropped its data. But such an object precedes
   // the newest snapshot, so the restore does not need it.
   const verified = await scriptorium('archive', 'verify', '--repair', '--cluster', cluster.clusterFile);
-  const initFlags = [...(options.initFlags ?? []), '--from', store.url];
   const restored = await Cluster.create({
     ...options,
     scribes: 1,
     workers: 1,
-    initFlags,
+    restore: ['--from', store.url],
     logPrefix: 'restored-',
   }).catch((cause: Error) => {
     const message = `the archive cannot be restored: ${cause.message}\n${verified.stdout}${verified.stderr}`;

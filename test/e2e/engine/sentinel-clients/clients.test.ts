@@ -3,17 +3,20 @@
  * folder. The program asks the given Sentinel ports for `mymaster`, writes ten times a second, and prints a line for
  * each acknowledged write. It never creates a second client, so the library itself must find a new leader.
  */
+
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { type TestContext, test } from 'node:test';
 import { freePorts } from '../../../../src/net/free-ports.ts';
+import { createCluster, writeClusterFile } from '../../../../src/ops/operator/files/cluster-file.ts';
 import type { Cluster } from '../../../../src/tools/cluster/cluster.ts';
 import { runCommand } from '../../../../src/tools/cluster/command.ts';
 import { PROGRAM } from '../../../../src/tools/cluster/server-process.ts';
 import { until } from '../../../../src/tools/cluster/until.ts';
 import { withCluster } from '../../../harness/cluster.ts';
 import { missing } from '../../../harness/missing.ts';
+import { temporaryDirectory } from '../../../harness/temporary.ts';
 import { NEEDS_REDIS, REDIS_SERVER, SOURCES, withEngine } from '../servers.ts';
 
 const WRITES = 5;
@@ -76,7 +79,9 @@ async function startClients(context: TestContext, ports: readonly number[], exce
 }
 
 async function passOverUseless(context: TestContext, { clusterId }: Cluster): Promise<void> {
-  const contacts = ['--cluster-id', clusterId, '--scribes', `127.0.0.1:${NOBODY}`];
+  const file = join(temporaryDirectory(), 'cluster.json');
+  await writeClusterFile(file, { ...createCluster([{ scribeId: 'a', address: `127.0.0.1:${NOBODY}` }]), clusterId });
+  const contacts = ['--cluster', file];
   const own = ['--id', 'w4', '--listen', `127.0.0.1:${LISTEN}`, '--resp', `127.0.0.1:${RESP}`, ...sentinelFlags(EXTRA)];
   startChild(context, [process.execPath, PROGRAM, 'worker', '--engine', REDIS_SERVER, ...contacts, ...own]);
   await says(EXTRA, 'PONG', 'ping');

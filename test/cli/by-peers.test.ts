@@ -1,0 +1,122 @@
+/** Tests that commands and programs reach a cluster by its peers, whichever way its directories and certificates were made. */
+
+import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { encodeCommand } from '../../src/apps/kv/format.ts';
+import { KEY_VALUE_STORE } from '../../src/apps/kv/machine.ts';
+import { Client, startWorker } from '../../src/index.ts';
+import { freePorts } from '../../src/net/free-ports.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
+import { ServerProcess } from '../../src/tools/cluster/server-process.ts';
+import { until } from '../../src/tools/cluster/until.ts';
+import { startCluster } from '../harness/cluster.ts';
+import { temporaryDirectory } from '../harness/temporary.ts';
+import { succeed } from './program.ts';
+
+const LONG = { deadlineMillis: 120_000 };
+const SMALL = ['--segment-mebibytes', '16'];
+const INCREMENT = encodeCommand([Buffer.from('incr'), Buffer.from('n')]);
+
+const addressesFor = async (count: number) => (await freePorts(count)).map((port) => `127.0.0.1:${port}`);
+
+async function serve(context: TestContext, ...args: readonly string[]): Promise<ServerProcess> {
+  const server = await ServerProcess.start(args);
+  context.after(() => server.killHard());
+  return server;
+}
+
+/** Increments a counter in the key-value store, and returns its new value. */
+async function increment(options: Parameters<typeof Client.connect>[0]): Promise<number> {
+  await using client = await Client.connect(options);
+  const { result } = await client.propose(INCREMENT, LONG);
+  return Number(/\d+/.exec(Buffer.from(result).toString())?.[0]);
+}
+
+/** Waits until the cluster has exactly these voters, and no change is under way. */
+const untilMembers = (flags: readonly string[], count: number): Promise<string[]> =>
+  until(
+    `${count} members`,
+    async () => {
+      const { stdout } = await scriptorium('members', 'list', '--json', ...flags);
+      const { members = [], changing = true } = JSON.parse(stdout || '{}');
+      const rows = members as { readonly scribeId: string; readonly state: string }[];
+      const isDone = !changing && rows.length === count && rows.every(({ state }) => state === 'ok');
+      return isDone ? rows.map(({ scribeId }) => scribeId).sort() : undefined;
+    },
+    LONG.deadlineMillis,
+  );
+
+test('a node with a secret', async (context) => {
+  const folder = temporaryDirectory();
+  const [address, second, third] = (await addressesFor(3)) as [string, string, string];
+  const secret = 's'.repeat(32);
+  const secretFile = join(folder, 'secret');
+  writeFileSync(secretFile, secret);
+  const named = ['--peers', address, '--secret-file', secretFile];
+  const node = await serve(context, 'node', '--dir', join(folder, 'node'), '--address', address, ...named, ...SMALL);
+
+  await context.test('is checked by stress', async () => {
+    assert.match(await succeed('stress', ...named, '--seconds', '1', '--out-dir', join(folder, 'stress')), /^valid$/m);
+  });
+
+  await context.test('is measured by bench', async () => {
+    const load = ['--outstanding', '1', '--seconds', '1', '--warmup-seconds', '0'];
+    const { code, stderr } = await scriptorium('bench', ...named, ...load);
+    assert.equal(code, 0, stderr);
+    assert.match(stderr, /writing synthetic entries/);
+  });
+
+  await context.test('is reached by tune', async () => {
+    assert.match(await succeed('tune', '--undo', ...named), /no longer have any setting/);
+  });
+
+  await context.test('is joined by a worker that a program starts', async () => {
+    const port = Number(second.split(':')[1]);
+    await using worker = await startWorker({ peers: [address], secret }, { port, machine: KEY_VALUE_STORE });
+    await worker.propose(INCREMENT, LONG);
+  });
+
+  await context.test('is restored on one host, and a second node with a blank directory joins it', async () => {
+    const backup = join(folder, 'backup');
+    await succeed('snapshot', 'take', ...named);
+    await succeed('snapshot', 'export', ...named, '--out', backup);
+    await node.killHard();
+    await succeed('init', '--from', backup, '--dir', join(folder, 'restored'), '--scribe', `a=${address}`, ...SMALL);
+    const peers = ['--peers', `${address},${third}`, '--secret-file', secretFile];
+    const start = (name: string, at: string) =>
+      serve(
+        context,
+        'node',
+        '--dir',
+        join(folder, 'restored', name),
+        '--address',
+        at,
+        '--never-form',
+        ...peers,
+        ...SMALL,
+      );
+    await Promise.all([start('a', address), start('b', third)]);
+    await untilMembers(peers, 2);
+    assert.equal(await increment({ workers: [third], secret }), 2);
+  });
+});
+
+test('a cluster with a cluster file and certificates for its id keeps its data and its ids when it is given peers', async (context) => {
+  const cluster = await startCluster({ workers: 1, tls: true });
+  context.after(() => cluster.end());
+  const { address } = cluster.workers[0]!;
+  const client = { workers: [address], tls: cluster.tls! };
+  assert.equal(await increment(client), 1);
+  await cluster.stop();
+  const peers = ['--peers', cluster.scribes.map((scribe) => scribe.address).join()];
+  await Promise.all([
+    ...cluster.scribes.map((scribe) =>
+      serve(context, 'scribe', '--dir', scribe.directory, '--listen', scribe.address, ...peers),
+    ),
+    serve(context, 'worker', '--listen', address, '--tls', join(cluster.directory, 'w1', 'tls'), ...peers),
+  ]);
+  assert.equal(await increment(client), 2);
+  assert.deepEqual(await untilMembers([...peers, '--tls', cluster.tls!], 3), ['a', 'b', 'c']);
+});
