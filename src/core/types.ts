@@ -316,7 +316,7 @@ export const sameId = (left: EntryId, right: EntryId): boolean =>
  * - `ok`: it votes.
  * - `joining`: it is copying the log to become a voter.
  * - `unsure`: it cannot read the configuration on its disk (R29).
- * - `removed`: a worker has told it that it is no longer a member.
+ * - `removed`: it was a voter, and a worker has told it that it is no longer a member.
  * - `not-member`: its configuration does not list its disk.
  */
 export type MembershipState = 'unsure' | 'ok' | 'joining' | 'removed' | 'not-member';

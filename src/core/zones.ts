@@ -55,11 +55,18 @@ export function describeRisk(voters: Voters, { zone, scribes, commitsAlone }: Zo
  * scribes have zone labels, adding an unlabelled scribe counts as worse, because it may share a zone with any of them.
  *
  * Also returns null if the change is already done, or would be refused for another reason.
+ *
+ * @param end - If the change is one step of several, the voters after the last step. They are judged in its place.
  */
-export function whyWorse(configuration: Configuration, change: MembershipChange, zoneOf: ZoneOf): string | null {
+export function whyWorse(
+  configuration: Configuration,
+  change: MembershipChange,
+  zoneOf: ZoneOf,
+  end?: Voters,
+): string | null {
   const plan = planChange(configuration, change);
   if (plan.kind !== 'append') return null;
-  const goal = plan.configuration.target ?? plan.configuration;
+  const goal = end ?? plan.configuration.target ?? plan.configuration;
   const [before] = risksOf(configuration, zoneOf);
   const [after] = risksOf(goal, zoneOf);
   const isWorse =

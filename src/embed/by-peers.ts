@@ -31,7 +31,7 @@ import { signUnderNewSecret } from '../ops/bootstrap/changed-secret.ts';
 import { findCluster, reportUnlisted, whyLeftBehind } from '../ops/bootstrap/discovery.ts';
 import type { Peer } from '../ops/bootstrap/forming.ts';
 import { IssuedCertificates } from '../ops/bootstrap/issued-certificates.ts';
-import { join, wantsToJoin } from '../ops/bootstrap/joining.ts';
+import { Joining } from '../ops/bootstrap/joining.ts';
 import { reportLostDisks } from '../ops/bootstrap/lost-disks.ts';
 import { runWithoutSecret, takeFirstSecret } from '../ops/bootstrap/no-secret.ts';
 import { checkNoTwin, checkOwnership } from '../ops/bootstrap/ownership.ts';
@@ -41,7 +41,7 @@ import { PeerWaiter } from '../ops/bootstrap/peer-waiter.ts';
 import { Peering } from '../ops/bootstrap/peering.ts';
 import { checkReachable, type OptionNames, ownPeer, peerAt, peersAt } from '../ops/bootstrap/peers.ts';
 import { ReplacedHosts } from '../ops/bootstrap/replaced-hosts.ts';
-import { form, readVolume, type Volume } from '../ops/bootstrap/volume.ts';
+import { form, type LocalVolume, readVolume, type Volume } from '../ops/bootstrap/volume.ts';
 import type { JournalIdentity } from '../storage/journal-types.ts';
 
 /** The default port of a worker that runs without a scribe and was given no address. */
@@ -194,7 +194,7 @@ function peersOf(plan: Plan): {
 
 /** The running scribe and worker of one node. */
 export class Servers {
-  /** Null until the scribe runs, or if the node has no scribe. */
+  /** Null while no scribe runs. A removed scribe that joins again is replaced by a new object. */
   scribe: ScribeNode | null = null;
   /** Null until the worker runs, or if the node has no worker. */
   worker: WorkerNode | null = null;
@@ -223,6 +223,8 @@ export class Servers {
   #joining: Promise<void> | null = null;
   #replacedHosts: ReplacedHosts | null = null;
   readonly #watches: PeriodicTask[] = [];
+  /** The periodic jobs that end with the present scribe. */
+  readonly #scribeWatches: PeriodicTask[] = [];
   #stopping: Promise<void> | null = null;
 
   /**
@@ -268,11 +270,12 @@ export class Servers {
   whyNotReady(): string | null {
     if (this.#stopping !== null) return 'the node was stopped';
     const status = this.scribe?.status();
-    const joining = status !== undefined && wantsToJoin(status) ? this.#joiner.why : null;
+    const joining = status?.state === 'ok' && status.leader !== null ? null : this.#joiner.why;
     // Lost disks are the cause behind whatever else the servers wait for.
     const lost = status?.notReady ? status.alarms?.find(({ code }) => code === LOST_QUORUM.code) : undefined;
     if (lost !== undefined) return lost.message;
     if (!this.#hasStarted) return this.#peering.waiter.why ?? 'it is starting';
+    if (this.hasScribe && status === undefined) return this.#peering.waiter.why ?? 'its scribe is starting again';
     const ofScribe = joining ?? status?.notReady ?? null;
     const ofWorker = this.worker?.whyNotReady() ?? null;
     if (ofWorker === null) return ofScribe ?? this.#replacedHosts?.whyNotReady(this.worker) ?? null;
@@ -312,10 +315,10 @@ export class Servers {
   async #stop(): Promise<void> {
     this.#controller.abort(new ScriptoriumError('CLOSED', 'the node was stopped'));
     await this.started.catch(() => {});
-    for (const watch of this.#watches) watch.stop();
+    await this.#joining;
+    for (const watch of [...this.#watches, ...this.#scribeWatches]) watch.stop();
     const errors: unknown[] = [];
     for (const server of [this.worker, this.scribe]) await server?.stop().catch((error) => errors.push(error));
-    await this.#joining;
     this.#plan.secret?.close();
     this.#peering.certificates?.close();
     const closed = this.#port?.close();
@@ -392,19 +395,25 @@ export class Servers {
   }
 
   async #startScribe(role: ScribeRole, given: Peer | undefined): Promise<void> {
-    const peering = this.#peering;
     const at = listenOf(this.#plan, given?.address ?? '127.0.0.1:0');
     this.#port = await openSharedPort(at);
     const listen = { ...at, port: this.#port.port, share: this.#port.scribe };
     const own = given ?? { scribeId: FIRST, address: addressOf(listen.host, listen.port) };
     this.address = own.address;
+    await this.#runScribe(role, { ...role, own, listen }, given !== undefined);
+    this.#joining = this.#keepMembership(role, { ...role, own, listen }).catch(this.#fail);
+  }
+
+  /** Starts the scribe on its directory. If the directory is blank, first forms a cluster or prepares to join one. */
+  async #runScribe(role: ScribeRole, localVolume: LocalVolume, hasAddress: boolean): Promise<void> {
+    const peering = this.#peering;
+    const { own, listen } = localVolume;
     const hosts = [splitAddress(own.address).host];
     this.security = await peering.securityOf(
       { clusterId: NO_CLUSTER, role: 'scribe', id: own.scribeId },
       hosts,
       peering.log,
     );
-    const localVolume = { ...role, own, listen };
     // Keep a wiped member of an existing cluster from forming a new cluster alone. `mayBeMissed` means that this scribe
     // could be such a member, started without its peers by mistake. `form` then waits for as long as servers of an
     // existing cluster keep connecting.
@@ -412,7 +421,7 @@ export class Servers {
     // In a process without a worker, the operator can skip the wait by listing the scribe as its own peer. The wait
     // might otherwise never end: separate workers of the lost cluster keep connecting until the scribe has a new one.
     const isAlone = this.#plan.worker === null ? this.#plan.peers.length === 0 : !peering.hasOthers;
-    const mayBeMissed = given !== undefined && isAlone && peering.secret !== null;
+    const mayBeMissed = hasAddress && isAlone && peering.secret !== null;
     let formatted = await readVolume(role);
     while (formatted === null) {
       await form(peering, localVolume, this.security, mayBeMissed);
@@ -437,10 +446,9 @@ export class Servers {
     this.scribe = scribe;
     void scribe.failed.then(this.#fail);
     checkNoTwin(peering, localVolume, formatted).catch(this.#fail);
-    this.#joining = this.#join(scribe).catch(this.#fail);
     const compare = async () => reportUnlisted(peering, scribe);
     const failure = "the scribe cannot compare its list of peers with the cluster's members";
-    this.#watches.push(periodicJob(scribe.metrics.alarms, failure, CHECK_MILLIS, compare));
+    this.#scribeWatches.push(periodicJob(scribe.metrics.alarms, failure, CHECK_MILLIS, compare));
     const replacedHosts = new ReplacedHosts({
       peering,
       scribe,
@@ -449,18 +457,38 @@ export class Servers {
     });
     this.#replacedHosts = replacedHosts;
     const cannotAsk = 'the scribe cannot ask the other servers for their lists of peers';
-    this.#watches.push(periodicJob(scribe.metrics.alarms, cannotAsk, LISTS_MILLIS, () => replacedHosts.poll()));
+    this.#scribeWatches.push(periodicJob(scribe.metrics.alarms, cannotAsk, LISTS_MILLIS, () => replacedHosts.poll()));
     const look = () => reportLostDisks(peering, scribe);
-    this.#watches.push(periodicJob(scribe.metrics.alarms, 'the scribe cannot look for lost disks', LOOK_MILLIS, look));
+    this.#scribeWatches.push(
+      periodicJob(scribe.metrics.alarms, 'the scribe cannot look for lost disks', LOOK_MILLIS, look),
+    );
   }
 
-  /** Makes the scribe a voting member of its cluster, if it is not one yet. */
-  async #join(scribe: ScribeNode): Promise<void> {
-    if (!wantsToJoin(scribe.status())) return;
-    const { clusterId } = scribe;
-    const security = await this.#peering.securityOf({ clusterId, role: 'admin', id: scribe.status().scribeId });
-    await join(() => scribe.status(), { clusterId, security, scribes: this.#scribes, workers: [] }, this.#joiner);
-    if (scribe.status().state === 'ok') this.#plan.log.info({}, 'this scribe is now a voter');
+  /**
+   * Makes the scribe a voter if it is not one, until the node stops. If the scribe was removed and may join again, it is
+   * restarted on an emptied directory, while the worker keeps running.
+   */
+  async #keepMembership(role: ScribeRole, localVolume: LocalVolume): Promise<void> {
+    const { signal } = this.#controller;
+    while (!signal.aborted) {
+      const scribe = this.scribe!;
+      const { clusterId } = scribe;
+      const contacts = async () => ({
+        clusterId,
+        security: await this.operatorIn(clusterId),
+        scribes: this.#scribes,
+        workers: [],
+      });
+      const { directory } = role;
+      await new Joining({ scribe, directory, contacts, waiter: this.#joiner, log: this.#plan.log }).run();
+      await this.started;
+      signal.throwIfAborted();
+      for (const watch of this.#scribeWatches.splice(0)) watch.stop();
+      this.scribe = null;
+      this.#joiner.end();
+      await scribe.stop();
+      await this.#runScribe(role, localVolume, true);
+    }
   }
 
   async #startWorker({ id: given, archive, startEmptyBeside, start }: WorkerRole): Promise<void> {

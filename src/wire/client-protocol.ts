@@ -33,7 +33,7 @@ import {
   unlessZero,
   type ValueOf,
 } from './codec.ts';
-import { CHANGE } from './configuration.ts';
+import { CHANGE, MEMBER } from './configuration.ts';
 import { ERROR_CODE, MACHINE_CODE, SERVER_ADDRESS } from './fields.ts';
 import {
   FRAME_HEADER_BYTES,
@@ -178,6 +178,11 @@ const CALLS = {
    */
   keepSettings: struct({ settings: SETTINGS }),
   changeMembers: struct({ change: CHANGE }),
+  /**
+   * From a scribe to the leader: say whether this scribe is a member, and admit it if it `isNewcomer`. The reply is a
+   * `statusReply` with a `JoinAnswer`.
+   */
+  askToJoin: struct({ member: MEMBER, isNewcomer: flag }),
   /** To a worker: report the addresses of the other workers, immediately and again after every change. */
   watchWorkers: struct({}),
   /**

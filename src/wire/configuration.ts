@@ -43,7 +43,7 @@ const TARGET = 2;
 
 const hasRepeats = (values: readonly string[]): boolean => new Set(values).size < values.length;
 
-const MEMBER = struct({ scribeId: ID, storageUuid: UUID, address: ADDRESS });
+export const MEMBER = struct({ scribeId: ID, storageUuid: UUID, address: ADDRESS });
 const SET_OR_EMPTY = list(u8, MEMBER, MAX_SCRIBES)
   .refuse('a scribe listed twice', (scribes) => hasRepeats(scribes.map(({ scribeId }) => scribeId)))
   .refuse('a scribe listed twice', (scribes) => hasRepeats(scribes.map(({ storageUuid }) => storageUuid)));

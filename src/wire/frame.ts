@@ -68,6 +68,7 @@ export const FRAME_TYPES = {
   statusReply: 54,
   changeMembers: 55,
   membersChanged: 56,
+  askToJoin: 124,
   watchWorkers: 57,
   workers: 58,
   snapshotDescription: 63,

@@ -38,7 +38,16 @@ export const SINCE: {
   /** Bundles that have settings. An older worker computes a different hash for such a bundle, and refuses to run it. */
   readonly machineSettings: number;
 } = {
-  frames: { time: 19, padding: 19, measureLinks: 19, usage: 19, archived: 19, releaseDataBlobs: 19, keepSettings: 19 },
+  frames: {
+    time: 19,
+    padding: 19,
+    measureLinks: 19,
+    usage: 19,
+    archived: 19,
+    releaseDataBlobs: 19,
+    keepSettings: 19,
+    askToJoin: 19,
+  },
   changes: { archive: 19 },
   configurationVersions: { 4: 19 },
   errors: { STORE_FAILED: 19, WRONG_KEY: 19 },

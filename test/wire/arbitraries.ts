@@ -293,6 +293,7 @@ export const clientRequest: fc.Arbitrary<ClientRequest> = fc.oneof(
     settings: record({ blocksInFlight: fc.integer({ min: 1 }) }),
   }),
   record({ kind: fc.constant('changeMembers' as const), request: integer, change }),
+  record({ kind: fc.constant('askToJoin' as const), request: integer, member: scribe, isNewcomer: fc.boolean() }),
   record({ kind: fc.constant('watchWorkers' as const), request: integer }),
   record({ kind: fc.constant('relay' as const), request: integer, leader: fc.option(address) }),
   record({ kind: fc.constant('writeBlob' as const), request: integer, upload: integer, block: u32, piece }),

@@ -129,14 +129,28 @@ export const ABSENT_PEER: AlarmKind = {
   code: 'absent-peer',
   severity: 'warning',
   costs: 'the log has fewer copies than the list of peers suggests',
-  remedy: 'start that peer with the same peers and secret and an empty directory, or take it off the list',
+  remedy: 'start that peer with the same peers and secret, or read why it waits; or take it off every list',
 };
 
 export const UNLISTED_MEMBER: AlarmKind = {
   code: 'unlisted-member',
   severity: 'warning',
   costs: 'if the disks of the listed peers are lost, a second cluster may be formed',
-  remedy: 'restart this server with all members as its peers',
+  remedy: 'give all nodes the same peers; the leader removes a voter once no other node lists it',
+};
+
+export const NOT_A_MEMBER: AlarmKind = {
+  code: 'not-a-member',
+  severity: 'warning',
+  costs: 'this node keeps no copy of the log, and has no vote',
+  remedy: 'do what the message says; the node keeps asking the leader by itself',
+};
+
+export const OPEN_CHANGE: AlarmKind = {
+  code: 'open-change',
+  severity: 'warning',
+  costs: 'the voters are not the intended ones, so the cluster may survive fewer losses than expected',
+  remedy: 'do what the message says, or let a large copy finish; `members remove` cancels the addition of a scribe',
 };
 
 export const SECOND_CLUSTER: AlarmKind = {
@@ -215,6 +229,8 @@ export const SERVER_ALARMS: readonly AlarmKind[] = [
   DUPLICATE_SERVER,
   ABSENT_PEER,
   UNLISTED_MEMBER,
+  NOT_A_MEMBER,
+  OPEN_CHANGE,
   SECOND_CLUSTER,
   LOST_QUORUM,
   FENCED_SCRIBE,

@@ -71,7 +71,7 @@ export class OwnMembership {
 
   get membershipState(): MembershipState {
     if (this.#log.isConfigurationLost) return 'unsure';
-    if (!this.isMember && this.#isIn(this.logged)) return 'removed';
+    if (!this.isMember && isVoter(this.logged.configuration, this.#storageUuid)) return 'removed';
     if (isVoter(this.logged.configuration, this.#storageUuid)) return 'ok';
     return this.mayStore ? 'joining' : 'not-member';
   }

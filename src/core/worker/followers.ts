@@ -19,6 +19,8 @@ import type { WorkerState } from './state.ts';
 
 /** Sending one append, even an empty one, costs the leader about as much as sending this many bytes of payload. */
 const APPEND_COST_BYTES = 4096;
+/** For how long after a removal the leader tries to reach the removed scribe. Its host is often gone for good. */
+const FAREWELL_MILLIS = 30_000;
 
 /**
  * What a leader knows about one follower, and what it may send next. There are four modes:
@@ -153,6 +155,8 @@ export class Followers {
   /** The `PeerKey` of each member. It is cached, so that counting a quorum need not build or hash a string. */
   readonly #keys = new Map<StorageUuid, PeerKey>();
   #leaving: ScribeMember[] = [];
+  /** When the leader gives up on the scribes in `#leaving`. */
+  #farewellUntil = 0;
   /**
    * The non-voters that the leader has not admitted yet. To *admit* a scribe is to tell it that it is a member (R26).
    * Each value identifies the latest attempt to admit that scribe.
@@ -173,7 +177,7 @@ export class Followers {
     for (const [key, progress] of this.#progress) if (caughtUp.has(key)) progress.stream();
   }
 
-  /** Removed scribes that do not know of their removal yet. The leader keeps links to them to tell them (R27). */
+  /** Removed scribes that do not know of their removal yet. The leader dials them for a while to tell them (R27). */
   get leaving(): readonly ScribeMember[] {
     return this.#leaving;
   }
@@ -201,6 +205,7 @@ export class Followers {
       this.#keys.delete(member.storageUuid);
       this.#progress.delete(key);
       this.#leaving.push(member);
+      this.#farewellUntil = now + FAREWELL_MILLIS;
     }
     // Remember at most MAX_SCRIBES removed scribes, because some may never reconnect to learn of their removal.
     this.#leaving = this.#leaving
@@ -523,6 +528,10 @@ export class Followers {
     const { now, options } = this.#state;
     if (now < this.#heartbeatAt) return;
     this.#heartbeatAt = now + options.heartbeatMillis;
+    if (this.#leaving.length > 0 && now >= this.#farewellUntil) {
+      this.#leaving = [];
+      this.#state.changed = true;
+    }
     for (const [key, progress] of this.#progress) {
       if (progress.mode === 'fetch') progress.waiting &&= now - progress.movedAt < options.electionTimeoutMinMillis;
       if (progress.mode === 'relay') progress.waiting = false;

@@ -49,6 +49,7 @@ const REQUESTS: Readonly<Record<ClientRequest['kind'], Roles>> = {
   proposeSynthetic: OPERATORS,
   relay: USERS,
   changeMembers: OPERATORS,
+  askToJoin: [...OPERATORS, 'scribe'],
   skip: OPERATORS,
   codeUpgrade: OPERATORS,
   takeSnapshot: OPERATORS,

@@ -105,6 +105,8 @@ export interface ScribeStatus extends SettingsStatus {
    * scribe was started without peers and without an address, and in older versions.
    */
   readonly peers?: readonly string[];
+  /** The storage uuids of the members that this scribe has listed earlier and no longer lists. Present with `peers`. */
+  readonly delisted?: readonly string[];
   /** The highest term that the scribe has seen. */
   readonly term: number;
   /** Worker id and client address of the leader whose entries this scribe accepts; null if there is none. */

@@ -17,7 +17,7 @@
 import { systemClock } from '../../base/clock.ts';
 import type { Peer, ScribeOptions, ScribeStart } from '../../core/effects.ts';
 import type { Message, PeerKey } from '../../core/messages.ts';
-import { isNonVoter } from '../../core/quorum.ts';
+import { isNonVoter, membersOf } from '../../core/quorum.ts';
 import { scribeTiming } from '../../core/timing.ts';
 import type { Configuration, Index, ScribeMember } from '../../core/types.ts';
 import { Links } from '../../net/links/links.ts';
@@ -31,6 +31,7 @@ import { factsOfLog } from './blobs/log-facts.ts';
 import { BlobService } from './blobs/service.ts';
 import { BlobStore } from './blobs/store.ts';
 import { openClientConnection } from './client-connection.ts';
+import { DelistedMembers } from './delisted-members.ts';
 import { ScribeDriver } from './driver.ts';
 import { KnownWorkers } from './known-workers.ts';
 import { LeaderWatch } from './leader-watch.ts';
@@ -73,6 +74,7 @@ export class ScribeLog implements HostedLog {
   readonly #search: WorkerSearch;
   readonly #stalls: StallWatch;
   readonly #leaderWatch: LeaderWatch;
+  readonly #delisted: DelistedMembers;
   readonly #holds = new Holds(systemClock);
   readonly #readiness = new ScribeReadiness();
   /**
@@ -95,6 +97,7 @@ export class ScribeLog implements HostedLog {
     this.#objects = objects;
     this.#notedSnapshot = objects.verified.at(-1)?.id;
     this.#leaderWatch = new LeaderWatch(host.metrics);
+    this.#delisted = new DelistedMembers(host.directory, host.metrics.alarms);
     this.#archive = new ArchiveMark(() => this.configuration, options.maxUnarchivedBytes);
     this.#driver = this.#makeDriver(start);
     this.#logStart = this.#makeLogStart();
@@ -142,6 +145,7 @@ export class ScribeLog implements HostedLog {
     const { logStart, bytes: logBytes } = this.#store.state();
     const state = this.#driver.stopped ? 'failed' : membershipState;
     const ofHost = this.#host.status();
+    const others = membersOf(configuration.configuration).filter((member) => member.storageUuid !== storageUuid);
     const isSettled = this.settledVoters.some((voter) => voter.storageUuid === storageUuid);
     const notReady = this.#readiness.whyNot(
       { state, noSpace: ofHost.noSpace, isSettled },
@@ -171,6 +175,7 @@ export class ScribeLog implements HostedLog {
       electionTimeoutMillis: this.#timing.electionTimeoutMinMillis,
       maxLeaseMillis: this.#timing.maxLeaseMillis,
       ...ofHost,
+      ...(ofHost.peers && { delisted: this.#delisted.update(ofHost.peers, others) }),
     };
   }
 

@@ -1,7 +1,7 @@
 /**
  * Starts and stops a worker's background work: snapshots, code deploys, state hashes and services. It also runs the
- * jobs that watch for poison entries and dead scribes, and the job that moves the leadership into the preferred zone.
- * Each incarnation of the worker has its own jobs.
+ * watch for poison entries, the reconciler of the members, and the job that moves the leadership into the preferred
+ * zone. Each incarnation of the worker has its own jobs.
  */
 
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -11,7 +11,7 @@ import { Peers } from '../../net/rpc/peers.ts';
 import { PoisonWatch } from './apply/poison-watch.ts';
 import { Deploys } from './code/deploys.ts';
 import { watchLeaderZone } from './placement/leader-watch.ts';
-import { ScribeWatch } from './placement/scribe-watch.ts';
+import { ReconcilerDriver } from './placement/reconciler-driver.ts';
 import { ReplayGuard } from './replay/replay-guard.ts';
 import { StateHashWriter } from './replay/state-hash-writer.ts';
 import type { RunningWorker } from './running-worker.ts';
@@ -25,8 +25,7 @@ export class BackgroundJobs {
   readonly deploys: Deploys;
   readonly poisonWatch: PoisonWatch;
   readonly services: Services;
-  /** Null if this worker has neither a zone nor spares. */
-  readonly scribeWatch: ScribeWatch | null;
+  readonly reconciler: ReconcilerDriver;
   readonly guard: ReplayGuard;
   /** Null if the worker runs an engine, such as Redis. `EngineStateHashes` then writes the state hashes. */
   readonly stateHashWriter: StateHashWriter | null;
@@ -66,9 +65,8 @@ export class BackgroundJobs {
     this.poisonWatch = new PoisonWatch(worker);
     this.services = new Services(worker, this.snapshots, this.scheduler);
     this.deploys = new Deploys(worker, this.snapshots, this.services);
-    this.#jobs = [this.deploys, this.poisonWatch, this.scheduler];
-    this.scribeWatch = options.zone === undefined && options.spares === undefined ? null : new ScribeWatch(worker);
-    if (this.scribeWatch !== null) this.#jobs.push(this.scribeWatch);
+    this.reconciler = new ReconcilerDriver(worker);
+    this.#jobs = [this.deploys, this.poisonWatch, this.scheduler, this.reconciler];
     if (isMisplaced(options)) this.#jobs.push(watchLeaderZone(worker));
     host.begin(worker, start, this.services, guard);
   }

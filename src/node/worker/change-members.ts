@@ -26,6 +26,8 @@ import type { Members } from './members.ts';
  * Before a scribe is removed, this waits until the scribe's data blobs have enough other copies. Cold data blobs need
  * no such copies, since the archive has them. There is no wait if the scribe is replaced by a new one, because the new
  * scribe gets no vote until it has fetched all data blobs that are not cold.
+ *
+ * @param begin - Called after the checks, just before the change is made. It may throw to stop the change.
  */
 export async function changeMembers(
   driver: WorkerDriver,
@@ -34,6 +36,7 @@ export async function changeMembers(
   links: Pick<Links, 'status'>,
   cold: ColdTier | null,
   change: MembershipChange,
+  begin?: () => void,
 ): Promise<void> {
   if ('scribeId' in change && driver.core.role === 'leader') {
     const { configuration } = driver.core.configuration;
@@ -64,6 +67,7 @@ export async function changeMembers(
     // reason, there must be no `await` between this check and `members.change`.
     if (leaves() && (absent.length > 0 || current().coldThrough !== undefined)) throw stillNeeded(current().archive);
   }
+  begin?.();
   await members.change(change);
 }
 

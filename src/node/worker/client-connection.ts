@@ -7,7 +7,7 @@ import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { isEncodedSettings } from '../../base/machine-settings.ts';
 import { MAX_FRAME_BYTES } from '../../core/limits.ts';
 import type { MembershipChange } from '../../core/membership.ts';
-import type { Index } from '../../core/types.ts';
+import type { Index, ScribeMember } from '../../core/types.ts';
 import type { Link, LinkHandlers } from '../../net/links/transport/transport.ts';
 import type { Connection } from '../../net/rpc/connection.ts';
 import type { Usage } from '../../net/rpc/probes.ts';
@@ -66,6 +66,8 @@ export interface ClientBackend {
   readWithToken(readToken: Uint8Array, isWanted: () => boolean): Promise<Uint8Array>;
   /** Resolves when the membership change is committed and complete. */
   changeMembers(change: MembershipChange): Promise<void>;
+  /** Resolves with the leader's answer to a scribe that asks about its membership. See `ReconcilerDriver`. */
+  askToJoin(member: ScribeMember, isNewcomer: boolean): Promise<object>;
   /** Resolves when the order to skip a log entry is committed. */
   skip(index: Index): Promise<void>;
   /**
@@ -233,6 +235,11 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
     } else if (message.kind === 'changeMembers') {
       backend.changeMembers(message.change).then(
         () => answer({ kind: 'membersChanged', request }),
+        (error: unknown) => refuse(request, error),
+      );
+    } else if (message.kind === 'askToJoin') {
+      backend.askToJoin(message.member, message.isNewcomer).then(
+        (status) => answer({ kind: 'statusReply', request, status }),
         (error: unknown) => refuse(request, error),
       );
     } else if (message.kind === 'override' || message.kind === 'keepSettings') {

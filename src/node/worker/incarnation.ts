@@ -9,6 +9,7 @@ import { ScriptoriumError } from '../../base/errors.ts';
 import { random, randomHex } from '../../base/random.ts';
 import { assert } from '../../core/assert.ts';
 import type { Peer } from '../../core/effects.ts';
+import type { MembershipChange } from '../../core/membership.ts';
 import type { Message, PeerKey, ProbeReply } from '../../core/messages.ts';
 import { membersOf } from '../../core/quorum.ts';
 import { workerTiming } from '../../core/timing.ts';
@@ -310,7 +311,7 @@ export class WorkerIncarnation {
         host: this.host,
         incarnation: this.identity.incarnation,
         learners: () => this.#learners,
-        changeMembers: this.#backend().changeMembers,
+        changeMembers: (change, begin) => this.#changeMembers(change, begin),
         restart: (cause, needs) => void this.#end(cause, needs),
       },
       snapshot,
@@ -329,6 +330,12 @@ export class WorkerIncarnation {
     this.#options.ended(cause, needs);
   }
 
+  #changeMembers(change: MembershipChange, begin?: () => void): Promise<void> {
+    if (this.#driver === null || this.#members === null) return Promise.reject(this.#notBegun());
+    const cold = this.#jobs?.services.coldTier() ?? null;
+    return changeMembers(this.#driver, this.#members, this.#options.access, this.#links, cold, change, begin);
+  }
+
   #backend(): ClientBackend {
     return {
       leaderAddress: () => this.#driver?.core.leader?.identity.address ?? null,
@@ -339,17 +346,8 @@ export class WorkerIncarnation {
       propose: (proposal) => this.propose(proposal),
       read: (query, timeoutMillis, signal) => this.read(query, timeoutMillis, signal),
       readWithToken: (readToken, isWanted) => this.readWithToken(readToken, isWanted),
-      changeMembers: (change) =>
-        this.#driver === null || this.#members === null
-          ? Promise.reject(this.#notBegun())
-          : changeMembers(
-              this.#driver,
-              this.#members,
-              this.#options.access,
-              this.#links,
-              this.#jobs?.services.coldTier() ?? null,
-              change,
-            ),
+      changeMembers: (change) => this.#changeMembers(change),
+      askToJoin: (member, isNewcomer) => this.#withJobs(({ reconciler }) => reconciler.askToJoin(member, isNewcomer)),
       takeSnapshot: (queries) =>
         this.#withJobs(({ snapshots, scheduler }) => (queries ? snapshots.take(queries) : scheduler.takeNow())),
       skip: (index) => this.#withJobs(({ poisonWatch }) => poisonWatch.skip(index)),

@@ -18,7 +18,7 @@
  * - snapshots/ takes, verifies and restores snapshots.
  * - code/ tests and deploys new code for the state machine.
  * - replay/ checks with state hashes that all workers compute the same state.
- * - placement/ keeps the leader in its preferred zone, and replaces dead scribes with spares.
+ * - placement/ keeps the leader in its preferred zone, and makes the members follow the peers and the spares.
  * - health/ provides the status, the metrics and the readiness check.
  */
 

@@ -36,8 +36,11 @@ export interface RunningWorker {
    * that is due is logged first, and the transfer may be refused: see `StateHashWriter.transferLeadership`.
    */
   transferLeadership(to: Incarnation): Promise<boolean>;
-  /** Changes the cluster's configuration, with the same checks as for a client's request. */
-  changeMembers(change: MembershipChange): Promise<void>;
+  /**
+   * Changes the cluster's configuration, with the same checks as for a client's request. `begin` is called after the
+   * checks, and may throw to stop the change.
+   */
+  changeMembers(change: MembershipChange, begin?: () => void): Promise<void>;
   /** Ends the incarnation. `needs` is a log index: the next incarnation starts from a snapshot that covers it. */
   restart(cause: unknown, needs: Index): void;
 }

@@ -84,12 +84,17 @@ export async function whyLeftBehind(peering: Peering, worker: WorkerNode, count:
   const isLinked = (peer: Peer) =>
     links?.wanted.some(({ address, state }) => address === peer.address && state === 'up');
   const isReady = worker.whyNotReady() === null;
-  const doubtful = isReady ? outside(configuration, peering.others) : peering.others;
-  const answers = await peering.ask(doubtful.filter((peer) => !isLinked(peer)));
+  const answers = await peering.ask(
+    isReady ? outside(configuration, peering.others) : peering.others.filter((peer) => !isLinked(peer)),
+  );
   const clusters = answers.map((answer) => (answer.kind === 'formatted' ? answer.clusterId : null));
-  const absent = answers.filter((_, at) => clusters[at] !== clusterId);
+  const absent = answers.map((answer, at) =>
+    clusters[at] === clusterId
+      ? `${answer.address} runs, and its readiness says why it does not join`
+      : describe(answer),
+  );
   if (isReady && absent.length > 0)
-    worker.alarms.raise(ABSENT_PEER, `some peers are not members of the cluster: ${absent.map(describe).join('; ')}`);
+    worker.alarms.raise(ABSENT_PEER, `some peers are listed, but are no members: ${absent.join('; ')}`);
   else worker.alarms.clear(ABSENT_PEER);
   const majorityId = clusters.find((id) => 2 * clusters.filter((other) => other === id).length > count) ?? clusterId;
   if (majorityId === clusterId) return null;
@@ -104,5 +109,9 @@ export async function whyLeftBehind(peering: Peering, worker: WorkerNode, count:
 export function reportUnlisted({ others, names }: Peering, { summary, metrics: { alarms } }: ScribeNode): void {
   const voters = summary.configuration.scribes.map(({ address }) => address);
   if (voters.length <= others.length + 1) alarms.clear(UNLISTED_MEMBER);
-  else alarms.raise(UNLISTED_MEMBER, `the option ${names.peers} must list all members: ${voters.join(', ')}`);
+  else
+    alarms.raise(
+      UNLISTED_MEMBER,
+      `the option ${names.peers} names fewer scribes than there are voters: ${voters.join(', ')}`,
+    );
 }

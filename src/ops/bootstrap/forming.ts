@@ -22,7 +22,7 @@
  * - peer-name.ts follows a DNS name that stands for all peers.
  * - ownership.ts checks that a formatted directory is not a copy of another scribe's.
  * - naming.ts finds a free id for a blank scribe, and lost-disks.ts notices that too few disks are left.
- * - joining.ts makes a blank scribe a voter of an existing cluster.
+ * - joining.ts asks the leader to admit a scribe, and discarding.ts empties the directory of a removed scribe.
  * - discovery.ts and reach-cluster.ts let workers and operators find the cluster.
  * - earlier-clusters.ts handles an archive that an earlier cluster has left behind.
  * - issued-certificates.ts and no-secret.ts handle nodes that have certificates from an authority, or none at all.

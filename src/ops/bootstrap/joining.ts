@@ -1,74 +1,214 @@
 /**
- * Makes a scribe a voter after it has started with a blank directory in an existing cluster. A scribe is identified by
- * its disk, so a blank disk has no vote until the configuration names it (R26). The scribe therefore asks the leader
- * for a membership change: to replace the member whose disk was lost, or to be added as a new member.
+ * A scribe's own part in becoming a member. A scribe is identified by its disk, so a blank disk has no vote until the
+ * configuration names it (R26). The leader decides who joins and in whose place (core/worker/reconciler.ts). A scribe
+ * that is no member only makes itself known to the leader, and reports what it waits for.
+ *
+ * A scribe that was removed never votes with its old disk again. It empties its directory and joins as a new member,
+ * if all of this holds:
+ * - Another node lists it. Otherwise a node that was scaled away would come back whenever it restarts.
+ * - It has been restarted since the removal, or was off all lists for a time. Otherwise it would undo `members remove`.
+ * - A quorum of the voters has all data, so that the scribe's copy is not needed.
  */
 
+import { NOT_A_MEMBER } from '../../base/alarms/kinds.ts';
+import { systemClock } from '../../base/clock.ts';
+import type { Logger } from '../../base/log.ts';
 import type { MembershipChange } from '../../core/membership.ts';
-import { isMember } from '../../core/quorum.ts';
+import { isMember, votersOf } from '../../core/quorum.ts';
 import type { Configuration, ScribeMember } from '../../core/types.ts';
+import { askToJoin, type JoinAnswer } from '../../net/rpc/ask-to-join.ts';
 import type { ScribeStatus } from '../../net/status/status.ts';
+import { reaches } from '../../net/status/zones.ts';
 import { Client } from '../../node/client/client.ts';
-import { type Contacts, findLeader } from '../operator/control/members.ts';
+import type { ScribeNode } from '../../node/scribe/node.ts';
+import { SINCE } from '../../wire/protocols.ts';
+import { type Contacts, findLeader, type Leader } from '../operator/control/members.ts';
+import { beginDiscarding, foreignFilesIn } from './discarding.ts';
 import type { PeerWaiter } from './peer-waiter.ts';
 
-/** How long one request waits for the membership change. If the request times out, the leader continues the change. */
+/** How often a voter checks that it still follows a leader. A voter that does not may have been removed. */
+const CHECK_MILLIS = 2000;
+/** How long a scribe may be no member before it raises an alarm. An ordinary admission takes less time. */
+const ALARM_MILLIS = 5000;
+/** How long a request to an older leader waits for the change. After a timeout, the leader continues the change. */
 const DEADLINE_MILLIS = 3000;
+const COPYING = 'the scribe is copying the log';
+const REMOVED = 'this scribe was removed from the cluster';
 
-/**
- * Returns the next membership change that is needed to make the scribe `own` a member. Returns null if the scribe is
- * already a member or being added, and also if it was removed on purpose.
- * @param isEmpty - Whether the scribe's log is empty. This tells a new scribe from a removed one, which has a log.
- */
-export function changeFor(own: ScribeMember, isEmpty: boolean, configuration: Configuration): MembershipChange | null {
-  if (isMember(configuration, own.storageUuid)) return null;
-  // Find the member that this scribe should replace. `former` is the match among the current voters, and `joining` is
-  // the match among the future voters. Search by address too, because a member that has moved to this address still has
-  // the `scribeId` of its first address.
-  const [former, joining] = [configuration, configuration.target].map(
-    (set) =>
-      set?.scribes.find(({ scribeId }) => scribeId === own.scribeId) ??
-      set?.scribes.find(({ address }) => address === own.address),
-  );
-  // An earlier disk of this scribe was being added, and was lost while it caught up. That change can never complete, so
-  // cancel it first.
-  if (joining !== undefined && joining.storageUuid !== former?.storageUuid)
-    return { kind: 'remove', scribeId: joining.scribeId };
-  if (former !== undefined) return { kind: 'replace', scribeId: former.scribeId, member: own };
-  return isEmpty ? { kind: 'add', member: own } : null;
+export interface JoiningOptions {
+  readonly scribe: ScribeNode;
+  readonly directory: string;
+  /** Returns the listed scribes as they are now, and the certificate with which to ask them. */
+  contacts(): Promise<Contacts>;
+  /** Its `why` says what the scribe waits for, and is null while the scribe votes. */
+  readonly waiter: PeerWaiter;
+  readonly log: Logger;
 }
 
-export const wantsToJoin = ({ state }: ScribeStatus): boolean => state === 'not-member' || state === 'joining';
+/** Looks after the membership of one running scribe. */
+export class Joining {
+  readonly #options: JoiningOptions;
+  readonly #tailAtStart: number;
+  /** True if this disk is known never to have voted, so that it may be admitted as it is. */
+  #isNewcomer: boolean;
+  /** True if, since its removal, the scribe has been told that no other node lists it. */
+  #wasUnlisted = false;
+  /** The leader that has answered last. A search for the leader takes seconds if a listed host is down. */
+  #leader: string | null = null;
+  /** When the scribe was last known to be a member, or else when it started. */
+  #memberAt = systemClock.now();
 
-/** Requests membership changes until the scribe votes. `contacts` must have an operator's certificate. */
-export async function join(status: () => ScribeStatus, contacts: Contacts, waiter: PeerWaiter): Promise<void> {
-  while (wantsToJoin(status())) {
-    const why = await askToJoin(status(), contacts, waiter.signal).catch((error: unknown) => {
-      waiter.signal.throwIfAborted();
-      return `the scribe is not a member yet: ${(error as Error).message}`;
-    });
-    if (wantsToJoin(status())) await waiter.pause(why);
+  constructor(options: JoiningOptions) {
+    this.#options = options;
+    this.#tailAtStart = options.scribe.status().tail.index;
+    this.#isNewcomer = this.#tailAtStart === 0;
+  }
+
+  /**
+   * Runs for as long as the scribe can use its directory. Resolves when the directory has been marked for discarding:
+   * the caller must then stop the scribe and start it again. Rejects with the reason of the waiter's signal.
+   */
+  async run(): Promise<void> {
+    const { scribe, waiter, log } = this.#options;
+    const { alarms } = scribe.metrics;
+    for (let isFirst = true; ; isFirst = false) {
+      const status = scribe.status();
+      const isOutside = ['not-member', 'joining', 'removed'].includes(status.state);
+      if (status.state === 'ok' || status.state === 'removed') this.#isNewcomer = false;
+      // A scribe that has only just started has not met its leader yet.
+      const isForsaken = status.state === 'ok' && status.leader === null && !isFirst && !isAlone(status);
+      const why = isOutside || isForsaken ? await untilAborted(this.#ask(status), waiter.signal) : null;
+      if (why === DISCARDING) return;
+      if (why === null || why === COPYING) this.#memberAt = systemClock.now();
+      if (why === null || systemClock.now() - this.#memberAt < ALARM_MILLIS) alarms.clear(NOT_A_MEMBER);
+      else alarms.raise(NOT_A_MEMBER, why);
+      if (why !== null) {
+        await waiter.pause(why);
+        continue;
+      }
+      if (waiter.why !== null && status.state === 'ok') log.info({}, 'this scribe is now a voter');
+      await waiter.rest(CHECK_MILLIS);
+    }
+  }
+
+  /** Asks the leader once. Returns what the scribe waits for, or null if it is a voter for all that it knows. */
+  async #ask(status: ScribeStatus): Promise<string | typeof DISCARDING | null> {
+    const { scribeId, storageUuid, address, state } = status;
+    const member = { scribeId, storageUuid, address };
+    const contacts = await this.#options.contacts();
+    const { signal } = this.#options.waiter;
+    try {
+      if (this.#leader === null) {
+        const leader = await findLeader(contacts, 0);
+        if (leader.status.host.protocol < SINCE.frames.askToJoin!)
+          return state === 'ok' ? null : await askOlderLeader(leader, status, this.#isNewcomer, contacts, signal);
+        this.#leader = leader.address;
+      }
+      const answer = await askToJoin(this.#leader, contacts, member, this.#isNewcomer);
+      signal.throwIfAborted();
+      if (answer.isMember && state === 'ok') return null;
+      this.#isNewcomer ||= answer.isMember && state === 'joining';
+      this.#wasUnlisted &&= !answer.isMember;
+      if (answer.isMember) return COPYING;
+      return this.#isNewcomer ? answer.why : await this.#afterRemoval(answer);
+    } catch (error) {
+      signal.throwIfAborted();
+      this.#leader = null;
+      if (state === 'ok') return this.#options.waiter.why?.startsWith(REMOVED) ? this.#options.waiter.why : null;
+      const what = state === 'removed' ? `${REMOVED}, and cannot ask to join again` : 'the scribe is not a member yet';
+      return `${what}: ${(error as Error).message}`;
+    }
+  }
+
+  /** Decides whether a scribe that is no member, but has a log, may empty its directory. */
+  async #afterRemoval(answer: JoinAnswer): Promise<string | typeof DISCARDING> {
+    const { scribe, directory, log } = this.#options;
+    const status = scribe.status();
+    // A deposed leader may not know that this scribe has become a member.
+    if (answer.term < status.tail.term || answer.commitIndex < status.commitIndex)
+      throw new Error('the leader that has answered is behind this scribe');
+    this.#wasUnlisted ||= answer.isListed === false;
+    const why = whyStaysOut(answer, this.#wasUnlisted || status.tail.index === this.#tailAtStart);
+    if (why !== null) return `${REMOVED}, ${why}`;
+    const foreign = await foreignFilesIn(directory);
+    if (foreign.length > 0)
+      return `${REMOVED}, and joins again once ${foreign.join(', ')} is moved out of ${directory}`;
+    this.#options.waiter.signal.throwIfAborted();
+    await beginDiscarding(directory);
+    log.warn({ directory }, `${REMOVED}, but is listed again; it empties its directory and joins as a new member`);
+    return DISCARDING;
   }
 }
 
-/** Sends the leader one request for a membership change, if one is needed. Returns why the scribe still waits. */
-async function askToJoin(
-  { scribeId, storageUuid, address, tail }: ScribeStatus,
-  contacts: Contacts,
+const DISCARDING = Symbol('the directory is marked for discarding');
+
+/** Settles like `work`, or rejects as soon as `signal` is aborted. A silent host must not delay the node's stop. */
+function untilAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const abort = (): void => reject(signal.reason);
+    signal.addEventListener('abort', abort);
+    work.then(resolve, reject).finally(() => signal.removeEventListener('abort', abort));
+  });
+}
+
+const isAlone = ({ configuration, storageUuid }: ScribeStatus): boolean =>
+  votersOf(configuration).every((voter) => voter.storageUuid === storageUuid);
+
+/**
+ * Returns why a removed scribe does not join again, as the end of a sentence; null if it does.
+ * @param isInvited - Whether the scribe has been restarted since its removal, or has been off all lists since.
+ */
+export function whyStaysOut(
+  { isListed, isDispensable }: Pick<JoinAnswer, 'isListed' | 'isDispensable'>,
+  isInvited: boolean,
+): string | null {
+  if (isListed !== true) return 'and no other node lists it; stop this node, or add it to the peers of the other nodes';
+  if (!isInvited)
+    return 'but other nodes list it; take it off their peers and stop it, or restart it to make it join again';
+  return isDispensable ? null : 'and keeps its old data until a quorum of the voters is known to have all data';
+}
+
+/**
+ * A leader of protocol 18 has no reconciler, and expects a newcomer to request its own membership change. Without this,
+ * an upgrade that gives each node a blank disk could never begin. Returns what the scribe waits for.
+ */
+async function askOlderLeader(
+  leader: Leader,
+  { scribeId, storageUuid, address, peers }: ScribeStatus,
+  isNewcomer: boolean,
+  { clusterId, security }: Contacts,
   signal: AbortSignal,
 ): Promise<string> {
-  const leader = await findLeader(contacts, 0);
   const { configuration } = leader.status;
-  const change = changeFor({ scribeId, storageUuid, address }, tail.index === 0, configuration);
-  if (change === null)
-    return isMember(configuration, storageUuid)
-      ? 'the scribe is copying the log'
-      : 'the scribe was removed from the cluster; to join again, restart it with an empty directory';
-  const former = configuration.scribes.find((member) => 'scribeId' in change && member.scribeId === change.scribeId);
-  if (leader.status.links?.peers.some(({ key }) => key === `scribe:${former?.storageUuid}`))
-    return `scribe ${former?.scribeId} had this address, and its disk still answers`;
-  const { clusterId, security } = contacts;
+  if (isMember(configuration, storageUuid)) return COPYING;
+  if (!isNewcomer) return `${REMOVED}, and can join again once the leader has been upgraded`;
+  const change = changeForOlderLeader({ scribeId, storageUuid, address }, configuration);
+  const silent = configuration.scribes.find(
+    (it) => !reaches(leader.status, it.storageUuid) && !peers?.includes(it.address),
+  );
+  if (change.kind === 'add' && silent !== undefined)
+    return (
+      `the leader runs an older version, which does not replace the silent voter ${silent.scribeId} by itself; ` +
+      `upgrade the leader, or run \`members replace --id ${silent.scribeId} --non-voter ${address}\``
+    );
+  if (
+    change.kind === 'replace' &&
+    configuration.scribes.some((it) => it.address === address && reaches(leader.status, it.storageUuid))
+  )
+    return `scribe ${change.scribeId} had this address, and its disk still answers`;
   await using client = await Client.connect({ workers: [leader.address], clusterId, tls: security });
   await client.changeMembers(change, { deadlineMillis: DEADLINE_MILLIS, signal });
-  return 'the leader is changing the membership';
+  return COPYING;
+}
+
+/** Returns the next change that makes the newcomer `own` a member, in the place of any disk that had its address. */
+export function changeForOlderLeader(own: ScribeMember, configuration: Configuration): MembershipChange {
+  const [former, joining] = [configuration, configuration.target].map((set) =>
+    set?.scribes.find(({ address }) => address === own.address),
+  );
+  // An earlier disk at this address was lost while it was being added. That change can never complete.
+  if (joining !== undefined && joining.storageUuid !== former?.storageUuid)
+    return { kind: 'remove', scribeId: joining.scribeId };
+  if (former !== undefined) return { kind: 'replace', scribeId: former.scribeId, member: own };
+  return { kind: 'add', member: own };
 }

@@ -55,13 +55,24 @@ export class PeerWaiter {
       this.#loggedAt = systemClock.now();
       this.#log[isNew ? 'info' : 'warn']({ why }, 'waiting');
     }
+    await this.#sleep(this.#pauseMillis);
+  }
+
+  /** Records that the wait is over, and sleeps. Rejects with the reason of `signal` as soon as it is aborted. */
+  async rest(millis: number): Promise<void> {
+    this.signal.throwIfAborted();
+    this.end();
+    await this.#sleep(millis);
+  }
+
+  async #sleep(millis: number): Promise<void> {
     await new Promise<void>((resolve) => {
       const wake = (): void => {
         cancel();
         this.signal.removeEventListener('abort', wake);
         resolve();
       };
-      const cancel = systemClock.setTimer(this.#pauseMillis, wake);
+      const cancel = systemClock.setTimer(millis, wake);
       this.signal.addEventListener('abort', wake);
     });
     this.signal.throwIfAborted();

@@ -28,6 +28,7 @@ import { HEX_128 } from '../../wire/fields.ts';
 import { formatNonVoter, formatScribe } from '../operator/files/cluster-file.ts';
 import { makeDirectory, removeFile, replaceFile } from '../operator/files/directories.ts';
 import { OfflineJournal } from '../operator/offline/offline-journal.ts';
+import { finishDiscarding } from './discarding.ts';
 import { answerOf, type Blank, type FormingBan, nextStep, type Peer } from './forming.ts';
 import { nameFor } from './naming.ts';
 import { answerPeers } from './peer-query.ts';
@@ -89,6 +90,7 @@ const recordIn = (directory: string): string => join(directory, 'tls', 'forming.
 export async function readVolume({ directory, allowBuffered }: Volume): Promise<Formatted | null> {
   await makeDurably(directory);
   assertFinished(directory);
+  await finishDiscarding(directory);
   const offline = await retry(() => OfflineJournal.open(directory, allowBuffered)).catch((error: unknown) => {
     if (isScriptoriumError(error) && error.code === 'NOT_FORMATTED') return null;
     throw error;

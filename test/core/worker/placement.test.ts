@@ -5,7 +5,8 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { LeaderZone, type Successor } from '../../../src/core/worker/leader-zone.ts';
-import { type Observation, Replacement } from '../../../src/core/worker/replacement.ts';
+import type { Observation } from '../../../src/core/worker/observation.ts';
+import { Reconciler } from '../../../src/core/worker/reconciler.ts';
 
 const scribe = (name: string) => ({ scribeId: name, storageUuid: name, address: `${name}:1` });
 const a = scribe('a');
@@ -17,7 +18,11 @@ const C_IS_DEAD: Observation = {
   configuration: { scribes: [a, b, c] },
   alive: new Set(['a', 'b']),
   healthy: new Set(['a', 'b']),
+  isCommitted: true,
   hasAllWorkerAnswers: true,
+  scribes: [],
+  workerLists: [],
+  newcomers: [],
   spareAddresses: [spare.address],
   spares: [spare],
   zoneOf: () => null,
@@ -28,10 +33,10 @@ const C_IS_DEAD: Observation = {
  * differences from `C_IS_DEAD`, or null for no observation.
  */
 function decidedAt(at: (second: number) => Partial<Observation> | null): [number, string] | null {
-  const replacement = new Replacement(100_000);
+  const reconciler = new Reconciler(100_000);
   for (let second = 0; second < 400; second++) {
     const differences = at(second);
-    const decision = differences && replacement.observe({ ...C_IS_DEAD, ...differences }, second * 1000);
+    const decision = differences && reconciler.observe({ ...C_IS_DEAD, ...differences }, second * 1000);
     if (decision !== null && 'change' in decision) return [second, decision.kind];
   }
   return null;

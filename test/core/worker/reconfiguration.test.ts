@@ -321,7 +321,7 @@ describe('a scribe that its own log does not name', () => {
     receive(notice(configuration, false));
     assert.equal(core.membershipState, 'joining', 'the removal is not committed');
     receive(notice(configuration));
-    assert.equal(core.membershipState, 'removed');
+    assert.equal(core.membershipState, 'not-member');
     const [reply] = receive({ kind: 'probe', round: 1 }).sends;
     assert.ok(reply?.message.kind === 'probeReply');
     assert.deepEqual(

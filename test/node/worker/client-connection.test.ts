@@ -24,6 +24,7 @@ const UNASKED: ClientBackend = {
   changeMembers: () => assert.fail('nothing is changed'),
   skip: () => assert.fail('nothing is skipped'),
   override: () => assert.fail('nothing is overridden'),
+  askToJoin: () => assert.fail('no scribe asks'),
   keepSettings: () => assert.fail('nothing is kept'),
   upgradeCode: () => assert.fail('no code is upgraded'),
   dryRun: () => assert.fail('no code is upgraded'),

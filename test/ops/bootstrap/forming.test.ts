@@ -14,7 +14,7 @@ import {
   type Peer,
   whyNotFirstLeader,
 } from '../../../src/ops/bootstrap/forming.ts';
-import { changeFor } from '../../../src/ops/bootstrap/joining.ts';
+import { changeForOlderLeader } from '../../../src/ops/bootstrap/joining.ts';
 import { ownPeer, peersAt } from '../../../src/ops/bootstrap/peers.ts';
 
 const SCHEDULES = 2000;
@@ -173,17 +173,18 @@ test('the simulation catches a worker that leads before all scribes are formatte
   assert.throws(() => explore({ whyNotFirstLeader: () => null }), /formed anew/);
 });
 
-test('a wiped scribe replaces its former self, after cancelling a replacement that cannot finish', () => {
+test('under an older leader, a wiped scribe replaces its lost disk, after cancelling a replacement that cannot finish', () => {
   const member = (scribeId: string, storageUuid: string) => ({ scribeId, storageUuid, address: `${scribeId}:1` });
   const own = member('a', '3');
   const other = member('b', '4');
   const scribes = [member('a', '1'), other];
-  assert.equal(changeFor(own, true, { scribes })?.kind, 'replace');
-  assert.equal(changeFor(own, true, { scribes, target: { scribes: [member('a', '2'), other] } })?.kind, 'remove');
-  assert.equal(changeFor(own, true, { scribes, target: { scribes: [...scribes, member('c', '5')] } })?.kind, 'replace');
-  assert.equal(changeFor(own, false, { scribes, target: { scribes: [own, other] } }), null);
-  assert.equal(changeFor(own, true, { scribes: [other] })?.kind, 'add');
-  assert.equal(changeFor(own, false, { scribes: [other] }), null, 'a removed scribe stays out');
+  assert.equal(changeForOlderLeader(own, { scribes })?.kind, 'replace');
+  assert.equal(changeForOlderLeader(own, { scribes, target: { scribes: [member('a', '2'), other] } })?.kind, 'remove');
+  assert.equal(
+    changeForOlderLeader(own, { scribes, target: { scribes: [...scribes, member('c', '5')] } })?.kind,
+    'replace',
+  );
+  assert.equal(changeForOlderLeader(own, { scribes: [other] })?.kind, 'add');
 });
 
 test('a scribe finds itself among the peers by its address or host name', () => {

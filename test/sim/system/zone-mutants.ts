@@ -1,7 +1,7 @@
 /** Mutants that each remove one of the rules for spares and zones. */
 import type { SystemMutant } from './mutants.ts';
 
-const without = (find: string, replace: string, file = 'core/worker/replacement.js') => [{ file, find, replace }];
+const without = (find: string, replace: string, file = 'core/worker/reconciler.js') => [{ file, find, replace }];
 
 export const ZONE_MUTANTS: readonly SystemMutant[] = [
   {
@@ -16,7 +16,7 @@ export const ZONE_MUTANTS: readonly SystemMutant[] = [
     scenario: 'spares',
     caughtBy: 'living-scribe-replaced',
     seed: 1,
-    patches: without('reaches(status, uuid)', 'false', 'node/worker/placement/scribe-watch.js'),
+    patches: without('reaches(status, uuid)', 'false', 'node/worker/placement/reconciler-driver.js'),
   },
   {
     name: 'a scribe is replaced while others are unwell',
@@ -30,7 +30,7 @@ export const ZONE_MUTANTS: readonly SystemMutant[] = [
     scenario: 'spares',
     caughtBy: 'change-never-ends',
     seed: 14,
-    patches: without('if (lost !== undefined)', 'if (false)'),
+    patches: without('if (lost)', 'if (false)'),
   },
   {
     name: 'leadership goes to a worker that wants it elsewhere',

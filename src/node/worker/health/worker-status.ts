@@ -36,7 +36,7 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
     ...(options.zone !== undefined && { zone: options.zone }),
     ...(options.leaderZone !== undefined && { leaderZone: options.leaderZone }),
     ...(options.listedPeers !== undefined && { peers: options.listedPeers() }),
-    ...current?.jobs?.scribeWatch?.status,
+    ...current?.jobs?.reconciler.status,
     ...describeMachine(machine, current?.host),
     ...(answeringNodeMajor > 0 && { answeringNodeMajor }),
     deploy: current?.jobs?.deploys.status ?? null,

@@ -3,6 +3,7 @@
  * metadata files. Crashes never damage these files.
  */
 import { constants, readFileSync } from 'node:fs';
+import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { ROOT } from '../../../harness/root.ts';
 import { folderCalls } from './folder.ts';
@@ -71,7 +72,11 @@ export class Files {
       async chown() {},
       async chmod() {},
       rename: (from: string, to: string) => later(() => this.#contents.set(to, this.read(from)).delete(from)),
-      rm: (path: string) => later(() => this.#contents.delete(path)),
+      // A simulated journal has no files. It is gone as a whole once its identity is removed.
+      rm: (path: string) =>
+        later(() =>
+          path.endsWith('/IDENTITY') ? owner.world.disks.delete(dirname(path)) : this.#contents.delete(path),
+        ),
       open: (path: string) => later(() => this.#open(path)),
       writeFile: async (file: string | { readonly path: string }, content: Content) => {
         const parts: Uint8Array[] = [];

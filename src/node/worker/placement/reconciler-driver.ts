@@ -1,0 +1,345 @@
+/**
+ * Runs the core's `Reconciler`, which makes the members follow the lists of peers and replaces dead scribes with
+ * spares. While this worker leads, the driver asks the servers for their statuses, passes what it sees to the
+ * reconciler, and requests the membership change that the reconciler decides on.
+ *
+ * The driver looks immediately when a link or the configuration changes, or when a scribe asks to join. Otherwise it
+ * looks every second while something is to be done, and every few seconds while the lists agree with the members.
+ *
+ * Whether or not the worker leads, the driver also remembers the zone of each scribe, because a dead scribe can no
+ * longer be asked for its zone.
+ */
+
+import { FAILING_JOB, OPEN_CHANGE } from '../../../base/alarms/kinds.ts';
+import { systemClock } from '../../../base/clock.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import type { WorkerEffects, WorkerEvent } from '../../../core/effects.ts';
+import { MAX_SCRIBES } from '../../../core/limits.ts';
+import { isStable } from '../../../core/membership.ts';
+import { scribeKey } from '../../../core/messages.ts';
+import { isMember, isVoter, membersOf } from '../../../core/quorum.ts';
+import { REPLACE_AFTER_MILLIS } from '../../../core/timing.ts';
+import type { ScribeMember, StorageUuid } from '../../../core/types.ts';
+import type { AnsweringScribe, Observation } from '../../../core/worker/observation.ts';
+import { type Decision, Reconciler } from '../../../core/worker/reconciler.ts';
+import { namesWorker } from '../../../net/address.ts';
+import type { JoinAnswer } from '../../../net/rpc/ask-to-join.ts';
+import type { FoundScribe, PeerAnswer } from '../../../net/rpc/status-queries.ts';
+import type { ScribeStatus, WorkerStatus } from '../../../net/status/status.ts';
+import { reaches, type SpareState, type SparesStatus, zoneOf } from '../../../net/status/zones.ts';
+import type { DriverObserver } from '../driver.ts';
+import type { RunningWorker } from '../running-worker.ts';
+
+/**
+ * The pauses between two looks. A worker that only tracks zones looks seldom, because a zone changes only when its
+ * scribe restarts. `quiet` must be shorter than the gap that the reconciler takes for a pause of the leader.
+ */
+const PAUSE_MILLIS = { busy: 1000, quiet: 4000, zones: 10_000 };
+/** A newcomer repeats its request about once a second. It is forgotten after this time without a request. */
+const NEWCOMER_MILLIS = 5000;
+/** The most addresses that are taken from one list, and the most newcomers that are remembered. */
+const MAX_ADDRESSES = 2 * MAX_SCRIBES;
+/** The alarm `open-change` is raised when the reconciler has not been at rest for this long. */
+const ALARM_MILLIS = 15_000;
+
+type Step = Extract<Decision, { change: unknown }>;
+
+const isIntact = ({ state, noSpace, damaged, objects, dataBlobs }: ScribeStatus): boolean =>
+  state === 'ok' &&
+  !noSpace &&
+  damaged.length + objects.damaged.length + objects.missing.length + dataBlobs.damaged + dataBlobs.missing === 0;
+
+/** Returns a list of texts from another server's status, or null if the field is absent or malformed. */
+const textsIn = (field: unknown): readonly string[] | null =>
+  Array.isArray(field) && field.length <= MAX_ADDRESSES && field.every((it) => typeof it === 'string') ? field : null;
+
+const answeringScribe = ({ address, status }: FoundScribe): AnsweringScribe => ({
+  scribeId: status.scribeId,
+  storageUuid: status.storageUuid,
+  address,
+  peers: textsIn(status.peers),
+  delisted: textsIn(status.delisted) ?? [],
+  progress: status.durableIndex + status.objects.bytes + status.dataBlobs.bytes,
+  runsMillis: status.history.runsMillis,
+  canStore: !status.noSpace && status.state !== 'failed',
+});
+
+export class ReconcilerDriver implements DriverObserver {
+  readonly #worker: RunningWorker;
+  readonly #spareAddresses: readonly string[];
+  readonly #afterMillis: number;
+  readonly #tracksZones: boolean;
+  readonly #reconciler: Reconciler;
+  #zones = new Map<StorageUuid, string | null>();
+  readonly #newcomers = new Map<StorageUuid, { readonly member: ScribeMember; readonly askedAt: number }>();
+  /** The addresses on the scribes' lists at the last look. A member may answer at such an address after a move. */
+  #listed: readonly string[] = [];
+  /** True if, at the last look, there was nothing to do and every scribe listed every voter. */
+  #isQuiet = false;
+  /** The term in which the reconciler got its last observation. */
+  #observedTerm = 0;
+  /** The look that is running, or the last look. */
+  #looking: Promise<void> = Promise.resolve();
+  /** The look that starts when the running look has ended. All who ask for a look meanwhile share this look. */
+  #nextLook: Promise<void> | null = null;
+  /** True if the next look must give the reconciler an observation, because a scribe waits for its standing. */
+  #isAsked = false;
+  #cancelTimer = (): void => {};
+  #decision: Decision = { kind: 'none' };
+  /** When the reconciler began to wait or to ask for changes; null while it is at rest. */
+  #busySince: number | null = null;
+  /** True while the checks that precede a requested change are running. */
+  #isChecking = false;
+  /** The last change that was refused, and the reason. */
+  #refused: { readonly what: string; readonly why: string; readonly at: number } | null = null;
+  #spares: SparesStatus['spares'] = [];
+  /** The description and time of the last change that this worker requested; null if there was none. */
+  #last: { readonly what: string; readonly at: number } | null = null;
+
+  constructor(worker: RunningWorker) {
+    const { spares, zone, replaceAfterMillis = REPLACE_AFTER_MILLIS.default } = worker.options;
+    this.#worker = worker;
+    this.#spareAddresses = [...new Set(spares)];
+    this.#afterMillis = replaceAfterMillis;
+    this.#tracksZones = zone !== undefined || spares !== undefined;
+    this.#reconciler = new Reconciler(replaceAfterMillis);
+    worker.driver.observe(this);
+    if (this.#tracksZones || this.#decides) this.#lookAfter(PAUSE_MILLIS.busy);
+  }
+
+  get status(): Pick<WorkerStatus, 'scribeZones' | 'spares'> {
+    if (!this.#tracksZones) return {};
+    const scribeZones = Object.fromEntries(this.#zones);
+    if (this.#spareAddresses.length === 0) return { scribeZones };
+    const last = this.#last && { what: this.#last.what, ageMillis: systemClock.now() - this.#last.at };
+    const waiting = this.#decision.kind === 'wait' && this.#decision.isForSpare ? this.#decision.why : null;
+    return { scribeZones, spares: { afterMillis: this.#afterMillis, spares: this.#spares, waiting, last } };
+  }
+
+  /**
+   * Handles a scribe's request to join, and says where the scribe stands. A scribe that `isNewcomer` is admitted as
+   * soon as the reconciler's rules allow. Any other scribe only gets the answer. Rejects with NOT_LEADER.
+   */
+  async askToJoin(member: ScribeMember, isNewcomer: boolean): Promise<JoinAnswer> {
+    const { driver } = this.#worker;
+    const { term } = driver.core;
+    if (!this.#leads) throw driver.notLeader();
+    if (isNewcomer && (this.#newcomers.size < MAX_ADDRESSES || this.#newcomers.has(member.storageUuid)))
+      this.#newcomers.set(member.storageUuid, { member, askedAt: systemClock.now() });
+    await this.#look(true);
+    if (!this.#leads || this.#observedTerm !== term) throw driver.notLeader();
+    const standing = this.#reconciler.standingOf(member);
+    const isOwnStep = 'change' in this.#decision && 'member' in this.#decision.change;
+    const refusal = isOwnStep ? this.#refusal : null;
+    return { ...standing, why: refusal ?? standing.why, term, commitIndex: driver.core.commit };
+  }
+
+  stepped({ changed }: WorkerEffects, { kind }: WorkerEvent): void {
+    if (!changed && kind !== 'linkUp' && kind !== 'linkDown') return;
+    if (this.#decides || this.#busySince !== null) void this.#look();
+  }
+
+  stop(): void {
+    this.#cancelTimer();
+  }
+
+  get #leads(): boolean {
+    const { driver, signal } = this.#worker;
+    return driver.core.role === 'leader' && !signal.aborted;
+  }
+
+  /** Whether this worker leads, and the reconciler may have something to decide. */
+  get #decides(): boolean {
+    const { driver, options } = this.#worker;
+    const { configuration } = driver.core.configuration;
+    const followsLists = options.listedPeers !== undefined && configuration.scribes.length > 1;
+    const hasWork = this.#spareAddresses.length + this.#newcomers.size > 0 || !isStable(configuration);
+    return this.#leads && (followsLists || hasWork);
+  }
+
+  /** Why the change that the reconciler asks for was refused; null if it was not. */
+  get #refusal(): string | null {
+    const refused = this.#refused;
+    const isCurrent = 'what' in this.#decision && this.#decision.what === refused?.what;
+    return isCurrent ? `the change "${refused.what}" was refused: ${refused.why}` : null;
+  }
+
+  /** Starts a look as soon as no other look is running, and resolves when that look has ended. Never rejects. */
+  #look(isAsked = false): Promise<void> {
+    this.#isAsked ||= isAsked;
+    this.#nextLook ??= this.#looking.then(async () => {
+      const { alarms, signal } = this.#worker;
+      this.#nextLook = null;
+      this.#cancelTimer();
+      if (signal.aborted) return;
+      const failure = 'the worker cannot compare the members with the peers and spares';
+      await alarms.attempt(FAILING_JOB, failure, () => this.#poll()).catch(() => {});
+      if (signal.aborted) return;
+      if (this.#decides) this.#lookAfter(this.#isQuiet ? PAUSE_MILLIS.quiet : PAUSE_MILLIS.busy);
+      else if (this.#tracksZones) this.#lookAfter(PAUSE_MILLIS.zones);
+    });
+    this.#looking = this.#nextLook;
+    return this.#nextLook;
+  }
+
+  #lookAfter(millis: number): void {
+    this.#cancelTimer = systemClock.setTimer(millis, () => void this.#look());
+  }
+
+  async #poll(): Promise<void> {
+    const { members, peers, learners, driver, options } = this.#worker;
+    for (const [uuid, { askedAt }] of this.#newcomers)
+      if (systemClock.now() - askedAt > NEWCOMER_MILLIS || isMember(driver.core.configuration.configuration, uuid))
+        this.#newcomers.delete(uuid);
+    const decides = this.#decides || (this.#isAsked && this.#leads);
+    this.#isAsked = false;
+    if (!decides) {
+      this.#rest();
+      if (this.#tracksZones) this.#learnZones(await peers.scribes(members.memberAddresses));
+      return;
+    }
+    const newcomers = [...this.#newcomers.values()].map(({ member }) => member);
+    const others = [...this.#spareAddresses, ...this.#listed, ...newcomers.map(({ address }) => address)];
+    const askedWorkers = this.#isQuiet && newcomers.length === 0 ? [] : learners();
+    const [scribes, workers] = await Promise.all([
+      peers.scribes([...members.memberAddresses, ...(options.listedPeers?.() ?? []), ...others]),
+      peers.workers(askedWorkers),
+    ]);
+    this.#learnZones(scribes);
+    if (!this.#leads) return this.#rest();
+    const seen = this.#observe(scribes, workers, newcomers);
+    const decision = this.#reconciler.observe(seen, systemClock.now());
+    this.#observedTerm = seen.term;
+    this.#spares = this.#spareAddresses.map((address) => this.#describe(address, scribes));
+    const lists = seen.scribes.flatMap((it) =>
+      isMember(seen.configuration, it.storageUuid) && it.peers ? [it.peers] : [],
+    );
+    const agree = lists.every((list) => seen.configuration.scribes.every(({ address }) => list.includes(address)));
+    this.#listed = [...new Set(lists.flat())];
+    this.#isQuiet = decision.kind === 'none' && agree && this.#spareAddresses.length === 0;
+    this.#carryOut(decision);
+  }
+
+  #rest(): void {
+    this.#spares = [];
+    this.#isQuiet = false;
+    this.#carryOut({ kind: 'none' });
+  }
+
+  #carryOut(decision: Decision): void {
+    const { alarms, options } = this.#worker;
+    const before = this.#decision;
+    this.#decision = decision;
+    if (decision.kind === 'wait' && (before.kind !== 'wait' || before.why !== decision.why))
+      options.log[decision.isForSpare ? 'warn' : 'info']({}, decision.why);
+    // The health checker has an alarm of its own for a wait that concerns a spare.
+    const isAtRest = decision.kind === 'none' || (decision.kind === 'wait' && decision.isForSpare === true);
+    this.#busySince = isAtRest ? null : (this.#busySince ?? systemClock.now());
+    const why = decision.kind === 'wait' ? decision.why : this.#refusal;
+    if (this.#busySince === null) alarms.clear(OPEN_CHANGE);
+    else if (why !== null && systemClock.now() - this.#busySince >= ALARM_MILLIS) alarms.raise(OPEN_CHANGE, why);
+    if ('change' in decision) this.#request(decision);
+  }
+
+  #learnZones(scribes: readonly FoundScribe[]): void {
+    const { configuration } = this.#worker.driver.core.configuration;
+    const kept = [...this.#zones].filter(([uuid]) => isMember(configuration, uuid));
+    this.#zones = new Map([...kept, ...scribes.map(({ status }) => [status.storageUuid, zoneOf(status)] as const)]);
+  }
+
+  #describe(address: string, scribes: readonly FoundScribe[]): SparesStatus['spares'][number] {
+    const status = scribes.find((answer) => answer.address === address)?.status;
+    if (status === undefined) return { address, scribeId: null, zone: null, state: 'unreachable' };
+    return { address, scribeId: status.scribeId, zone: zoneOf(status), state: this.#stateOf(status) };
+  }
+
+  #stateOf({ storageUuid, state, tail, noSpace }: ScribeStatus): SpareState {
+    if (isVoter(this.#worker.driver.core.configuration.configuration, storageUuid)) return 'member';
+    if (noSpace || state === 'failed') return 'failed';
+    return state === 'joining' || (state === 'not-member' && tail.index === 0) ? 'ready' : 'not blank';
+  }
+
+  #observe(
+    scribes: readonly FoundScribe[],
+    workers: readonly PeerAnswer<WorkerStatus>[],
+    newcomers: readonly ScribeMember[],
+  ): Observation {
+    const { driver, options, learners } = this.#worker;
+    const { core } = driver;
+    const { id, configuration } = core.configuration;
+    const statuses = scribes.map(({ status }) => status);
+    const isAlive = (uuid: StorageUuid): boolean =>
+      core.linked(scribeKey(uuid)) ||
+      statuses.some(({ storageUuid }) => storageUuid === uuid) ||
+      workers.some(({ status }) => reaches(status, uuid));
+    const keepsUp = ({ storageUuid }: ScribeStatus): boolean =>
+      core.linked(scribeKey(storageUuid)) &&
+      !core.isFenced(storageUuid) &&
+      core.durableOn(storageUuid) >= (options.readiness.settledIndex ?? core.commit);
+    const members = membersOf(configuration).map(({ storageUuid }) => storageUuid);
+    // A worker that shares its port with a scribe has the list of that scribe.
+    const ownList = options.share === undefined ? [{ workerId: options.workerId, peers: options.listedPeers?.() }] : [];
+    const otherLists = workers.filter(({ address }) => !namesWorker(address)).map(({ status }) => status);
+    return {
+      term: core.term,
+      configuration,
+      isCommitted: core.commit >= id.index,
+      alive: new Set(members.filter(isAlive)),
+      healthy: new Set(
+        statuses.filter((status) => isIntact(status) && keepsUp(status)).map(({ storageUuid }) => storageUuid),
+      ),
+      hasAllWorkerAnswers: learners().every((address) => workers.some((answer) => answer.address === address)),
+      scribes: scribes.map(answeringScribe),
+      workerLists: [...ownList, ...otherLists].flatMap(({ workerId, peers }) => {
+        const list = textsIn(peers);
+        return list === null ? [] : { workerId, peers: list };
+      }),
+      newcomers,
+      spareAddresses: this.#spareAddresses,
+      spares: scribes
+        .filter(({ address, status }) => this.#spareAddresses.includes(address) && this.#stateOf(status) === 'ready')
+        .map(({ address, status: { scribeId, storageUuid } }) => ({ scribeId, storageUuid, address })),
+      zoneOf: (storageUuid) => this.#zones.get(storageUuid),
+    };
+  }
+
+  /**
+   * Requests a change without waiting for it. The looks must continue, to notice if a scribe fails while it joins.
+   *
+   * The change goes through the same checks as an operator's change, and those checks may take seconds. So the change
+   * is dropped if the reconciler no longer asks for it by then. A cancellation needs no checks.
+   */
+  #request({ kind, change, what }: Step): void {
+    const { members, driver, options, changeMembers } = this.#worker;
+    const refusedAt = this.#refused?.what === what ? this.#refused.at : null;
+    if (this.#isChecking || (refusedAt !== null && systemClock.now() - refusedAt < PAUSE_MILLIS.busy)) return;
+    const decidedIn = driver.core.configuration;
+    let hasBegun = false;
+    const begin = (): void => {
+      const isWanted = 'what' in this.#decision && this.#decision.what === what;
+      if (!isWanted || driver.core.configuration !== decidedIn)
+        throw new ScriptoriumError('CHANGE_REFUSED', 'the members or the lists of peers have changed meanwhile');
+      hasBegun = true;
+      this.#isChecking = false;
+      if (refusedAt !== null) return; // the first attempt was logged
+      options.log.warn({ change }, what);
+      options.metrics.history.note('fault', { detail: what });
+      this.#last = { what, at: systemClock.now() };
+    };
+    this.#isChecking = true;
+    if (kind === 'undo') begin();
+    (kind === 'undo' ? members.change(change) : changeMembers(change, begin)).then(
+      () => {
+        this.#refused = null;
+        options.log.info({ change }, 'the membership change is complete');
+        void this.#look();
+      },
+      ({ message }: Error) => {
+        if (!hasBegun) this.#isChecking = false;
+        if (this.#refused?.why !== message)
+          options.log.warn({ change, error: message }, 'this leader could not complete the change');
+        this.#refused = { what, why: message, at: systemClock.now() };
+      },
+    );
+  }
+}
