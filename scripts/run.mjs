@@ -21,6 +21,7 @@ const PROGRAMS = {
     ['growing', 'bench/growing.js', 'what the disk gets of a growing log, and how fast, beside fio'],
     ['restore', 'bench/restore.js', 'how fast a new worker restores a snapshot'],
     ['catch-up', 'bench/catch-up.js', 'how fast an old named log is read, and what that costs small appends'],
+    ['new-scribe', 'bench/new-scribe.js', 'how fast a blank scribe catches up, beside the disk and the link'],
     ['follow', 'bench/follow.js', 'how long after its writer a follower of a quiet named log has a record'],
     ['typed', 'bench/typed.js', 'a typed state machine beside one of bytes, with a large state, and with idle timers'],
     ['start', 'bench/start.js', 'the processor time of --help, status and an import, beside another build'],

@@ -40,6 +40,9 @@ export const MAX_LEADER_TIMEOUT_MILLIS = 60_000;
  */
 export const MAX_CATCH_UP_READS = 4;
 
+/** The fewest and the most bytes of log entries that a scribe which is catching up asks for with one request. */
+export const FETCH_STEP_BYTES = { min: 128 * 1024, max: 16 * 1024 * 1024 } as const;
+
 /**
  * A worker's memory counts as full when the state uses this fraction of it. The rest is a safety margin, because the
  * heap is measured only after each garbage collection, and keeps growing between collections.

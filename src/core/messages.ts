@@ -146,6 +146,7 @@ export interface Read {
   readonly request: number;
   readonly prev: EntryId;
   readonly asOf: EntryId | null;
+  /** A scribe that asks for more than `FETCH_STEP_BYTES.min` may get several replies; see `ReadReply.hint`. */
   readonly maxBytes: number;
   /** Set if the reader does not need the content of committed bulk batches, so that stubs are enough. */
   readonly takesStubs?: true;
@@ -163,7 +164,11 @@ export interface ReadReply {
    */
   readonly outcome: 'entries' | 'conflict' | 'gone' | 'unable' | 'unknown';
   readonly batches: readonly Batch[];
-  /** With `conflict`: the last entry that both logs may share. With `gone`: the last entry that was dropped. */
+  /**
+   * - With `conflict`: the last entry that both logs may share.
+   * - With `gone`: the last entry that was dropped.
+   * - With `entries`: the last entry of `batches` if another reply to the same request follows, and otherwise `ORIGIN`.
+   */
   readonly hint: EntryId;
   /** The highest entry that the scribe knows to be committed. */
   readonly commit: EntryId;

@@ -75,6 +75,13 @@ export const SLOWED_WRITES: AlarmKind = {
   remedy: 'raise --snapshot-log-mib, or start another worker, which then takes the snapshots',
 };
 
+export const SLOW_CATCH_UP: AlarmKind = {
+  code: 'slow-catch-up',
+  severity: 'warning',
+  costs: 'writes take longer until the scribe has caught up',
+  remedy: 'wait, or give the scribe a faster disk or link; if you stop the scribe, writes return to full speed',
+};
+
 export const CRASH_LOOP: AlarmKind = {
   code: 'crash-loop',
   severity: 'warning',
@@ -220,6 +227,7 @@ export const SERVER_ALARMS: readonly AlarmKind[] = [
   FAILED_READ,
   HELD_WRITES,
   SLOWED_WRITES,
+  SLOW_CATCH_UP,
   CRASH_LOOP,
   UNREPEATABLE_STATE,
   DIVERGED_REPLAY,

@@ -66,7 +66,7 @@ import {
 } from '../types.ts';
 import { decideVote } from '../vote-rule.ts';
 import { announceLeaderGone, CurrentLeader, type Leader } from './current-leader.ts';
-import { ScribeReads } from './donor.ts';
+import { ScribeReads, type Served } from './donor.ts';
 import { ScribeFetch } from './fetch.ts';
 import { OwnHardState } from './hard-state.ts';
 import { ScribeLog } from './log.ts';
@@ -299,7 +299,7 @@ export class ScribeCore {
         if (this.takes(event.snapshot)) this.#dropCovered(event.snapshot);
         break;
       case 'logRead':
-        this.#sends.push(...this.#reads.answer(event.token, event.batches, this.#commit));
+        reads = this.#serve(this.#reads.answer(event.token, event.batches, this.#commit));
         break;
       case 'tick':
         if (this.#currentLeader.tick(now)) this.#announceLeaderGone();
@@ -308,7 +308,8 @@ export class ScribeCore {
     this.#answerVotes();
     this.#sends.push(...this.#hardState.release());
     this.#acknowledge();
-    this.#sends.push(...this.#fetch.poll(this.#now, this.#log.drained));
+    // A vote request waits until no write is in progress (R4). A fetch that went on would never let that happen.
+    this.#sends.push(...this.#fetch.poll(this.#now, this.#waitingVotes.length === 0));
     if (this.#repair.damaged.length > 0) this.#sends.push(...this.#repair.poll(this.#now, this.#membership.others));
     this.#assertInvariants(termBefore, commitBefore);
     const effects = { persists: this.#log.takePersists(), sends: this.#sends, reads, repairs: this.#repairs };
@@ -350,16 +351,13 @@ export class ScribeCore {
         if (this.#workerOf(from) !== undefined && (message.committed || message.term >= this.#hardState.current.term))
           this.#membership.noticeReceived(message);
         break;
-      case 'read': {
-        const { send, read } = this.#reads.request(from, message, this.#commit);
-        if (send !== null) this.#sends.push(send);
-        return read === null ? [] : [read];
-      }
+      case 'read':
+        return this.#serve(this.#reads.request(from, message, this.#commit));
       case 'readReply': {
         const repairs = this.#repair.receive(from, message, this.#now);
         const batches = this.#fetch.receive(from, message, this.#now);
         const { leader } = this.#currentLeader;
-        if (batches !== null && leader !== null) this.#accept(leader, batches.prev, batches.batches);
+        if (batches !== null && leader !== null) this.#acceptFetched(leader, batches.prev, batches.batches);
         this.#repairs = [...this.#repairs, ...repairs];
         break;
       }
@@ -367,6 +365,11 @@ export class ScribeCore {
         break; // ignore message types that are meant for workers
     }
     return [];
+  }
+
+  #serve({ sends, reads }: Served): readonly ReadLog[] {
+    this.#sends.push(...sends);
+    return reads;
   }
 
   #linkUp(from: PeerKey, peer: Peer): void {
@@ -534,13 +537,22 @@ export class ScribeCore {
     return match.fresh.length;
   }
 
+  /**
+   * Stores batches from another scribe, and notes that they are committed. The scribe can then register the data blobs
+   * in those batches, and need not fetch these data blobs a second time.
+   */
+  #acceptFetched(leader: Leader, prev: EntryId, batches: readonly Batch[]): void {
+    const fresh = this.#accept(leader, prev, batches);
+    if (fresh !== 'conflict' && fresh > 0) this.#learnCommit(leader, { commit: leader.commit, echo: false }, true);
+  }
+
   /** Tells the leader that its log contradicts a committed entry. The leader then serves no reads or writes (R31). */
   #reportCommitConflict({ key, identity, term }: Leader): void {
     this.#send(key, { kind: 'commitConflict', term, incarnation: identity.incarnation, committed: this.#commit });
   }
 
   /** Raises the commit index to the leader's, but not beyond the last entry that is known to match the leader's log. */
-  #learnCommit(leader: Leader, message: Append, hasNewBatches: boolean): void {
+  #learnCommit(leader: Leader, message: Pick<Append, 'commit' | 'echo'>, hasNewBatches: boolean): void {
     const commit = Math.min(message.commit, leader.matched.index);
     if (commit <= this.#commit.index) return;
     this.#commit = this.#log.terms.idAt(commit);
@@ -565,7 +577,7 @@ export class ScribeCore {
     const { leader } = this.#currentLeader;
     if (leader !== null && leader.matched.index > this.#log.tail.index) leader.matched = ORIGIN;
     this.#repair.forgetDropped();
-    this.#fetch.stop();
+    this.#fetch.stopIfOvertaken();
   }
 
   /** Handles the leader's request to copy the log up to `message.upTo` from another scribe. */

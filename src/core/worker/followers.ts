@@ -409,8 +409,7 @@ export class Followers {
     // end a batch, because a correct follower stores only whole batches.
     if (durable.index >= log.base.index && !log.endsBatch(durable)) return progress;
     progress.acknowledged(durable.index, now);
-    if (progress.mode === 'probe' || (progress.mode === 'fetch' && progress.match >= this.#baseFor(key).index))
-      progress.stream();
+    if (progress.mode === 'probe') progress.stream();
     return progress;
   }
 
@@ -445,6 +444,7 @@ export class Followers {
     }
     const base = this.#baseFor(key);
     if (progress.mode !== 'fetch' && progress.next - 1 < base.index) progress.fetch();
+    else if (progress.mode === 'fetch' && progress.match >= base.index && !progress.waiting) progress.stream();
     if (progress.mode === 'fetch') this.#tellToFetch(key, progress, base);
     else if (progress.mode === 'replicate') this.#stream(key, progress);
     else if (!progress.waiting) {
@@ -581,16 +581,25 @@ export class Followers {
     this.#state.send(key, message);
   }
 
-  /** Tells a follower to read log entries from a scribe (R16). Successive calls rotate through the scribes. */
-  #tellToFetch(key: PeerKey, progress: Progress, upTo: EntryId): void {
-    const { term, identity, configuration, now, options } = this.#state;
-    assert(upTo.index <= this.#state.commit, 'a follower is sent to a scribe only for committed entries');
+  /**
+   * Tells a follower to read log entries from a scribe that has the entry `needed` (R16). Successive calls rotate
+   * through the scribes.
+   *
+   * The follower is told to read all committed entries that the scribe has, and not only those up to `needed`. Under
+   * steady writes, the leader keeps dropping entries from its memory. A follower that aimed at the oldest entry in
+   * memory would find that entry gone whenever it arrived, and would never get back to `replicate` mode.
+   */
+  #tellToFetch(key: PeerKey, progress: Progress, needed: EntryId): void {
+    const { term, identity, configuration, now, options, log, commit } = this.#state;
+    assert(needed.index <= commit, 'a follower is sent to a scribe only for committed entries');
     if (progress.waiting) return;
     const holders = membersOf(configuration.configuration).filter(
-      ({ storageUuid }) => scribeKey(storageUuid) !== key && this.matchOf(storageUuid) >= upTo.index,
+      ({ storageUuid }) => scribeKey(storageUuid) !== key && this.matchOf(storageUuid) >= needed.index,
     );
     const source = holders[progress.fetches++ % Math.max(1, holders.length)];
     if (source === undefined) return;
+    const reach = Math.min(commit, this.matchOf(source.storageUuid));
+    const upTo = reach > needed.index ? log.terms.idAt(reach) : needed;
     progress.waiting = true;
     progress.fetchUpTo = upTo.index;
     progress.movedAt = now;

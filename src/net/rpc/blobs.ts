@@ -2,6 +2,7 @@
  * Writes a blob to a quorum of scribes, and reads a blob from any scribes that have it. A blob travels in pieces: runs
  * of 4 KiB blocks, each with a checksum (wire/blob.ts). objects.ts and data-blobs.ts build on this file.
  */
+import { Semaphore } from '../../base/concurrency.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import {
   BLOB_BLOCK_BYTES,
@@ -190,23 +191,37 @@ const AHEAD_BYTES = 2 * 1024 * 1024;
  */
 const BURST = 3;
 
+/**
+ * Returns a limit that concurrent calls of `readBlob` over the same links must share. Together they then request no
+ * more than one call would. Without the limit, the scribes would refuse some requests with OVERLOADED.
+ */
+export const sharedReadAhead = (): Semaphore => new Semaphore(BURST * AHEAD_BYTES);
+
+interface ReadBlobOptions {
+  readonly stepBytes?: number;
+  /** See `readPiece`. */
+  readonly onLost?: (() => void) | undefined;
+  /** A result of `sharedReadAhead`. */
+  readonly shared?: Semaphore;
+}
+
 /** Yields the first `size` bytes of a blob in pieces of `stepBytes`, reading ahead. Throws as `readPiece` does. */
 export async function* readBlob(
   sources: readonly BlobSource[],
   id: BlobId,
   size: number,
-  { stepBytes = STEP_BYTES, onLost }: { readonly stepBytes?: number; readonly onLost?: (() => void) | undefined } = {},
+  { stepBytes = STEP_BYTES, onLost, shared }: ReadBlobOptions = {},
 ): AsyncGenerator<Piece, void> {
   const asked: Promise<Piece>[] = [];
   for (let next = 0; next < size || asked.length > 0; ) {
     const isLow = asked.length * stepBytes < AHEAD_BYTES;
-    const aheadBytes = isLow ? AHEAD_BYTES * (next > 0 && sources.every(isFast) ? BURST : 1) : 0;
-    for (; next < size && asked.length * stepBytes < aheadBytes; next += stepBytes) {
-      const piece = readPiece(
-        sources,
-        { id, block: blocksIn(next), blocks: blocksIn(Math.min(stepBytes, size - next)) },
-        onLost,
-      );
+    const burst = next > 0 && sources.every(isFast) ? BURST : 1;
+    for (; isLow && next < size && asked.length * stepBytes < burst * AHEAD_BYTES; next += stepBytes) {
+      const bytes = Math.min(stepBytes, size - next);
+      const range = { id, block: blocksIn(next), blocks: blocksIn(bytes) };
+      const read = (): Promise<Piece> => readPiece(sources, range, onLost);
+      // Outside a burst, a request weighs more, so that only AHEAD_BYTES fit into the shared limit.
+      const piece = shared?.run((bytes * BURST) / burst, read) ?? read();
       piece.catch(() => {}); // The error is thrown when this piece is awaited.
       asked.push(piece);
     }

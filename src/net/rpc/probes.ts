@@ -24,7 +24,7 @@ export interface Usage extends ProcessTimes {
   readonly stages: WorkerStatus['stages'];
   /** The number of bytes that a scribe has written to its disk, and the number of syncs. Absent for a worker. */
   readonly written?: ScribeStatus['written'];
-  /** How long a worker has delayed writes so that a snapshot could keep up with them. Absent for a scribe. */
+  /** How long a worker has delayed writes so that a snapshot or a scribe could keep up. Absent for a scribe. */
   readonly throttledMillis?: number;
   /** Whether some worker is replaying the log in order to take a snapshot that is due. Absent for a scribe. */
   readonly isRebuilding?: boolean;

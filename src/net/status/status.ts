@@ -122,6 +122,11 @@ export interface ScribeStatus extends SettingsStatus {
   /** Size of the log on this disk. A snapshot lets the scribe drop the entries that it covers. */
   readonly logBytes: number;
   /**
+   * A running count of the bytes that the scribe has appended to its log, or has fetched as blobs from other scribes.
+   * The difference between two readings shows how fast a scribe catches up. Absent if the scribe runs an older version.
+   */
+  readonly receivedBytes?: number;
+  /**
    * The estimated size of the entries that follow the newest snapshot. The leader uses it to decide when to take the
    * next snapshot. Large out-of-line values that are still in use count only in part, as a snapshot cannot free them.
    */

@@ -163,6 +163,7 @@ export class ScribeLog implements HostedLog {
       tail,
       durableIndex: durableTail.index,
       logBytes,
+      receivedBytes: Math.round(this.#store.sizes.position) + this.#blobs.repair.fetchedBytes,
       ...this.#logStart.status,
       commitIndex: commit.index,
       state,

@@ -1,7 +1,7 @@
 /**
  * Starts and stops a worker's background work: snapshots, code deploys, state hashes and services. It also runs the
- * watch for poison entries, the reconciler of the members, and the job that moves the leadership into the preferred
- * zone. Each incarnation of the worker has its own jobs.
+ * watch for poison entries, the reconciler of the members, the throttle for scribes that catch up, and the job that
+ * moves the leadership into the preferred zone. Each incarnation of the worker has its own jobs.
  */
 
 import { ScriptoriumError } from '../../base/errors.ts';
@@ -12,6 +12,7 @@ import { PoisonWatch } from './apply/poison-watch.ts';
 import { Deploys } from './code/deploys.ts';
 import { watchLeaderZone } from './placement/leader-watch.ts';
 import { ReconcilerDriver } from './placement/reconciler-driver.ts';
+import { throttleForCatchUp } from './proposals/catch-up-throttle.ts';
 import { ReplayGuard } from './replay/replay-guard.ts';
 import { StateHashWriter } from './replay/state-hash-writer.ts';
 import type { RunningWorker } from './running-worker.ts';
@@ -66,7 +67,7 @@ export class BackgroundJobs {
     this.services = new Services(worker, this.snapshots, this.scheduler);
     this.deploys = new Deploys(worker, this.snapshots, this.services);
     this.reconciler = new ReconcilerDriver(worker);
-    this.#jobs = [this.deploys, this.poisonWatch, this.scheduler, this.reconciler];
+    this.#jobs = [this.deploys, this.poisonWatch, this.scheduler, this.reconciler, throttleForCatchUp(worker)];
     if (isMisplaced(options)) this.#jobs.push(watchLeaderZone(worker));
     host.begin(worker, start, this.services, guard);
   }

@@ -254,7 +254,7 @@ export function limitOf(step: Measured, hardware: Hardware): Limit {
   if (throttled >= HELD)
     return limit(
       'snapshots',
-      `to let a snapshot keep up, the leader held writes back for ${formatShare(throttled)} of the time`,
+      `to let a snapshot or a scribe keep up, the leader held writes back for ${formatShare(throttled)} of the time`,
     );
   const threads = limitsOnWritePath(step, hardware, saturatedThreads);
   const computing = threads.length > 0 ? threads : limitsOnWritePath(step, hardware, fullProcessors);

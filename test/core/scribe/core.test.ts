@@ -137,7 +137,7 @@ describe('a scribe', () => {
     const { persists } = bench.receive('scribe:b', entries);
     assert.deepEqual(
       persists.map(({ kind }) => kind),
-      ['truncateSuffix', 'append'],
+      ['truncateSuffix', 'append', 'commitHint'],
     );
     const said = bench.durable().filter((message) => message.kind === 'appendReply');
     assert.deepEqual(

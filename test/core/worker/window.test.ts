@@ -1,6 +1,7 @@
 /** Tests how much a leader sends to a follower before the follower answers, and which batches the leader keeps. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { WorkerEffects } from '../../../src/core/effects.ts';
 import { at, Bench, batch, sent } from './bench.ts';
 
 const BATCH_BYTES = 100;
@@ -48,4 +49,32 @@ function offeredAfter(heldByThird: number): string[] {
 test('R16: a leader keeps applied batches only as long as a follower lacks them', () => {
   assert.deepEqual(offeredAfter(3), ['append']);
   assert.equal(offeredAfter(4).at(-1), 'fetch');
+});
+
+test('R16: a scribe that has fetched what it was told gets appends again, although the window has moved on', () => {
+  const roomy = 1 << 24;
+  const leader = new Bench(0, { windowBytes: 10 * BATCH_BYTES, maxUnappliedBytes: roomy, maxInflightBytes: roomy });
+  leader.lead();
+  let tail = 1;
+  let upTo = at(0, 0);
+  const toThird = ({ sends }: WorkerEffects) => {
+    const messages = sends.filter(({ to }) => to === 'scribe:c').map(({ message }) => message);
+    for (const message of messages) if (message.kind === 'fetch') upTo = message.upTo;
+    return messages;
+  };
+  const write = (batches: number): void => {
+    for (let count = 0; count < batches; count++) {
+      const next = { ...batch(++tail, 1), bytes: new Uint8Array(BATCH_BYTES) };
+      toThird(leader.core.step({ kind: 'propose', batch: next }, leader.now));
+      for (const scribe of ['scribe:a', 'scribe:b'] as const) leader.acknowledge(scribe, at(tail, 1));
+      leader.core.step({ kind: 'applied', index: tail }, leader.now);
+    }
+  };
+  leader.core.step({ kind: 'linkDown', from: 'scribe:c' }, leader.now);
+  write(40);
+  const peer = { role: 'scribe', storageUuid: 'c', scribeId: 'c' } as const;
+  toThird(leader.core.step({ kind: 'linkUp', from: 'scribe:c', peer }, leader.now));
+  write(3);
+  const messages = toThird(leader.acknowledge('scribe:c', upTo));
+  assert.deepEqual(new Set(messages.map(({ kind }) => kind)), new Set(['append']));
 });

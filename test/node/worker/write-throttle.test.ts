@@ -29,18 +29,29 @@ test('a throttled leader appends no faster than its limit, and resumes at once w
   const throttle = new WriteThrottle(clock, () => (resumed += 1));
   assert.equal(appendFor(clock, throttle, 10), 1000, 'no limit at first');
 
-  throttle.limit(100 * BATCH_BYTES);
+  throttle.limit(100 * BATCH_BYTES, 'snapshot');
   const appended = appendFor(clock, throttle, 1000);
   assert.ok(appended >= 100 && appended <= 106, `${appended} batches in a second, 100 are allowed`);
 
-  throttle.limit(0.1 * BATCH_BYTES);
+  throttle.limit(0.1 * BATCH_BYTES, 'snapshot');
   while (throttle.mayAppend) throttle.appended(BATCH_BYTES);
   resumed = 0;
   clock.advance(100);
   assert.equal(resumed, 0, 'the next batch has to wait for seconds');
-  throttle.limit(Number.POSITIVE_INFINITY);
+  throttle.limit(Number.POSITIVE_INFINITY, 'snapshot');
   assert.equal(resumed, 1);
   assert.equal(throttle.mayAppend, true);
+});
+
+test('the lower of two limits applies, and the end of one limit leaves the other in force', () => {
+  const clock = new ManualClock();
+  clock.advance(10_000);
+  const throttle = new WriteThrottle(clock, () => {});
+  throttle.limit(100 * BATCH_BYTES, 'snapshot');
+  throttle.limit(1000 * BATCH_BYTES, 'catchUp');
+  assert.equal(Math.round(appendFor(clock, throttle, 1000) / 100), 1);
+  throttle.limit(Number.POSITIVE_INFINITY, 'snapshot');
+  assert.equal(Math.round(appendFor(clock, throttle, 1000) / 100), 10);
 });
 
 describe('the snapshot scheduler', () => {

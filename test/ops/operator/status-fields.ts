@@ -19,7 +19,7 @@ const STATS: Readonly<Record<string, string>> = {
   DataBlobsStatus: 'bytes excessBytes held repaired spareBytes',
   ScribeStatus: `address archivedIndex commitIndex configuration directIo disk durableIndex electionTimeoutMillis
     history host isShortOfSpace leader links logBytes logBytesSinceSnapshot logStart maxLeaseMillis objects dataBlobs
-    delisted peers repaired scribeId snapshot storageUuid tail term workers writeMode written zone`,
+    delisted peers receivedBytes repaired scribeId snapshot storageUuid tail term workers writeMode written zone`,
   ScrubStats: 'passed repaired',
   SettingsStatus: 'kept override settings',
   SnapshotsStatus: 'logBytes',

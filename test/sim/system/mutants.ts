@@ -1,6 +1,7 @@
 /** The mutants of the whole-system simulation: bugs in the code around the log, at least one for each guarantee. */
 
 import type { Patch } from '../mutants/patched-core.ts';
+import { CATCH_UP_MUTANTS } from './catch-up-scenarios.ts';
 import { CLOCK_MUTANTS } from './clock-scenarios.ts';
 import { EPOCH_MUTANTS } from './epoch-scenarios.ts';
 import { HISTORY_MUTANTS } from './history-scenarios.ts';
@@ -39,6 +40,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
   ...ROLLBACK_MUTANTS,
   ...TYPED_DEPLOY_MUTANTS,
   ...RESTART_MUTANTS,
+  ...CATCH_UP_MUTANTS,
   ...CLOCK_MUTANTS,
   {
     name: 'a worker replays the log with its own code, whichever the log names',

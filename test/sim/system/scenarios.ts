@@ -7,6 +7,7 @@ import { hashOf } from '../../../src/node/machine/code.ts';
 import { blobFileName } from '../../../src/storage/blobs/blob-files.ts';
 import { demand } from '../violation.ts';
 import { archive, archivedDataBlobs, archiveGaps, archiveLosses, archiveRetention } from './archive-scenarios.ts';
+import { busyDataBlobs, missedDataBlobs, slowNewcomer } from './catch-up-scenarios.ts';
 import { agedSnapshot, clocks, foundersClock, loneClock, restorersClock } from './clock-scenarios.ts';
 import { SNAPSHOT_LOG_BYTES } from './cluster.ts';
 import { coldDataBlobs, unsharedFolder } from './cold-scenario.ts';
@@ -508,6 +509,9 @@ export const SCENARIOS = {
   missingCode,
   poison,
   lateSkip,
+  slowNewcomer,
+  busyDataBlobs,
+  missedDataBlobs,
   missedCodeUpgrade,
   nodeUpgrade,
   divergedReplay,

@@ -2,15 +2,25 @@
  * Keeps a scribe's blobs complete, without the help of a leader. It has two jobs:
  * - Repair runs in rounds (repair-rounds.ts). Each round lists the blobs of the other scribes, and fetches those that
  *   are missing or damaged here: first the objects (snapshots and bundles of code), and then the data blobs.
+ *   Data blobs of which this disk has no complete copy are fetched several at a time, and as fast as possible. A scribe
+ *   that was slower than the writers would never catch up. All other repairs have a rate limit.
  * - Scrubbing slowly reads all local blobs, over and over, to find damage while another scribe still has a good copy.
  */
 
 import type { Alarms } from '../../../base/alarms/alarms.ts';
 import { FAILING_JOB } from '../../../base/alarms/kinds.ts';
 import { systemClock } from '../../../base/clock.ts';
+import { allEnded, type Semaphore } from '../../../base/concurrency.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
-import { type BlobHolder, type BlobSource, isCorrupt, ownDisk, readBlob } from '../../../net/rpc/blobs.ts';
+import {
+  type BlobHolder,
+  type BlobSource,
+  isCorrupt,
+  ownDisk,
+  readBlob,
+  sharedReadAhead,
+} from '../../../net/rpc/blobs.ts';
 import {
   type DataBlobList,
   type FoundDataBlob,
@@ -24,7 +34,7 @@ import type { Access } from '../../../net/security.ts';
 import type { BlobFiles } from '../../../storage/blobs/blob-files.ts';
 import type { ObjectStore } from '../../../storage/blobs/object-store.ts';
 import { codeOf } from '../../../storage/file-errors.ts';
-import { BLOB_BLOCK_BYTES, type BlobId } from '../../../wire/blob.ts';
+import { BLOB_BLOCK_BYTES, type BlobId, type Piece } from '../../../wire/blob.ts';
 import type { ListedObject } from '../../../wire/blob-protocol.ts';
 import { WrongHash } from '../../../wire/checked-blocks.ts';
 import type { ObjectId, Verification } from '../../../wire/objects.ts';
@@ -48,6 +58,13 @@ const MAX_SCRUB_PAUSE_MILLIS = 6 * 3600_000;
 const MAX_SCRUB_STEP_MILLIS = 50;
 /** A round stops fetching data blobs after this time, so that the next round can fetch an urgently needed snapshot. */
 const ROUND_MILLIS = 5000;
+/** If a round fetches data blobs for no longer than this, the other scribes cannot have got far ahead meanwhile. */
+const SHORT_ROUND_MILLIS = 1000;
+/**
+ * How many missing data blobs are fetched at once, so that the link is busy while a file is being synced. Each takes up
+ * to 7 MiB of memory. Node.js has four threads for file I/O, so a larger number would gain little.
+ */
+const DATA_BLOBS_AT_ONCE = 4;
 
 /** The last log index that a verified snapshot covers; 0 for a bundle. */
 const indexOf = ({ verified }: ListedObject): number => verified?.snapshot.id.index ?? 0;
@@ -66,10 +83,7 @@ export interface RepairOptions extends Pick<ObjectKeeperOptions, 'takes'> {
   peers(): readonly string[] | null;
   /** How many other scribes must answer, so that they and this scribe include at least one member of every quorum. */
   enough(): number;
-  /**
-   * True while this scribe is catching up to become a voter. It then fetches data blobs without a rate limit, because
-   * it might otherwise never catch up.
-   */
+  /** True while this scribe is catching up to become a voter. Then no fetch of a data blob has a rate limit. */
   isJoining(): boolean;
   /** The index of the last entry that was dropped from the start of the log; 0 if none was. */
   logStart(): number;
@@ -93,9 +107,12 @@ export class BlobRepair {
   missingObjects: readonly ListedObject[] = [];
   missingDataBlobs: readonly Pick<FoundDataBlob, 'id' | 'size'>[] = [];
   readonly repaired = { objects: 0, dataBlobs: 0 };
+  /** The bytes of all blobs that were fetched since the scribe started, including those that are still arriving. */
+  fetchedBytes = 0;
   /**
-   * A joining scribe becomes a voter only once this is true. The last round must have had little to fetch (at most one
-   * new data blob), and must have left nothing more to fetch. After a longer round, the other scribes may be far ahead.
+   * A joining scribe becomes a voter only once this is true. The last round must have left nothing to fetch. It must
+   * also have been short, or have had at most one new data blob to fetch. After a longer round, the other scribes may
+   * be far ahead.
    */
   hasCaughtUp = false;
   readonly #store: RepairParts;
@@ -205,7 +222,7 @@ export class BlobRepair {
     const damaged = labels.find(id);
     const descriptor = damaged?.descriptor ?? (await describeObject(holders, id));
     const { kind, bytes } = descriptor;
-    const pieces = this.rounds.throttled(
+    const pieces = this.#fetched(
       piecesOfObject(this.#withOwn(id, holders), id, descriptor),
       () => covers > options.tail(),
     );
@@ -218,8 +235,8 @@ export class BlobRepair {
   }
 
   /**
-   * Fetches missing and damaged data blobs, and adds any failures to `errors`. Resolves with true if at most one data
-   * blob was absent, and the round had time to try every fetch.
+   * Fetches missing and damaged data blobs, and adds any failures to `errors`. Resolves with true if the round had
+   * time to try every fetch, and either was short or found at most one data blob absent.
    * @param lists The data blobs that each of the other scribes has listed.
    * @param covered The last log index that the newest snapshot of the other scribes covers.
    */
@@ -257,29 +274,42 @@ export class BlobRepair {
     const gone = nowhere.find(isWanted);
     if (gone !== undefined)
       errors.push(new ScriptoriumError('CORRUPT', `none of the other reachable scribes has data blob ${gone.id}`));
-    const isLittle = due.filter((dataBlob) => isWanted(dataBlob) && files.find(dataBlob.id) === undefined).length <= 1;
-    this.hasCaughtUp &&= isLittle;
+    const absent = due.filter((dataBlob) => isWanted(dataBlob) && files.find(dataBlob.id) === undefined);
+    // Several absent data blobs from before the newest snapshot mean that this scribe has skipped a part of the log.
+    this.hasCaughtUp &&= absent.filter(({ id }) => id <= covered).length <= 1;
+    const since = systemClock.now();
+    const isLittle = (): boolean => absent.length <= 1 || systemClock.now() - since <= SHORT_ROUND_MILLIS;
+    const shared = sharedReadAhead();
+    // Only a successful fetch uses up the round's time. Otherwise a few data blobs that fail slowly would keep every
+    // round from reaching the data blobs after them.
     let spentMillis = 0;
+    let isOutOfTime = false;
     let { spareBytes } = dataBlobs;
-    // First fetch the needed data blobs. Then, while there is room, fetch the cold data blobs that are absent here,
-    // newest first.
-    for (const dataBlob of [...due.filter(isWanted), ...due.filter(({ id }) => !dataBlobs.wants(id)).reverse()]) {
-      this.rounds.signal.throwIfAborted();
-      const comesBack =
-        dataBlobs.isCold(dataBlob.id) && !dataBlobs.wants(dataBlob.id) && !dataBlobs.isArriving(dataBlob.id);
-      if (comesBack ? dataBlob.size > spareBytes : !isWanted(dataBlob)) continue;
-      spareBytes -= dataBlob.size;
-      if (spentMillis > ROUND_MILLIS) {
-        this.rounds.soon();
-        return false;
+    const fetchAll = async (queue: Iterable<FoundDataBlob>, areMissing: boolean): Promise<void> => {
+      for (const dataBlob of queue) {
+        this.rounds.signal.throwIfAborted();
+        const comesBack =
+          dataBlobs.isCold(dataBlob.id) && !dataBlobs.wants(dataBlob.id) && !dataBlobs.isArriving(dataBlob.id);
+        if (comesBack ? dataBlob.size > spareBytes : !isWanted(dataBlob)) continue;
+        spareBytes -= dataBlob.size;
+        this.hasCaughtUp &&= isLittle();
+        isOutOfTime ||= spentMillis > ROUND_MILLIS;
+        if (isOutOfTime) return;
+        const begun = systemClock.now();
+        await this.#fetchDataBlob(dataBlob, shared, areMissing).then(
+          () => (spentMillis += (systemClock.now() - begun) / (areMissing ? DATA_BLOBS_AT_ONCE : 1)),
+          (error: unknown) => errors.push(error),
+        );
       }
-      const since = systemClock.now();
-      await this.#fetchDataBlob(dataBlob).then(
-        () => (spentMillis += systemClock.now() - since),
-        (error: unknown) => errors.push(error),
-      );
-    }
-    return isLittle;
+    };
+    // First fetch the missing data blobs; the concurrent loops take them from one iterator. Then repair the damaged
+    // copies. Then, while there is room, fetch the cold data blobs that are absent here, newest first.
+    const missing = due.filter((dataBlob) => this.isShortOf(dataBlob)).values();
+    const damaged = due.filter((dataBlob) => isWanted(dataBlob) && !this.isShortOf(dataBlob));
+    await allEnded(Array.from({ length: DATA_BLOBS_AT_ONCE }, () => fetchAll(missing, true)));
+    await fetchAll([...damaged, ...due.filter(({ id }) => !dataBlobs.wants(id)).reverse()], false);
+    if (isOutOfTime) this.rounds.soon();
+    return !isOutOfTime && isLittle();
   }
 
   /**
@@ -287,19 +317,28 @@ export class BlobRepair {
    * - If it is absent or only incomplete, the remaining blocks are stored.
    * - If it is damaged, the fetch fails, because only a complete copy may replace it.
    */
-  async #fetchDataBlob({ id, size, sources }: FoundDataBlob): Promise<void> {
+  async #fetchDataBlob({ id, size, sources }: FoundDataBlob, shared: Semaphore, isMissing: boolean): Promise<void> {
     const { files, dataBlobs, options } = this.#store;
     const { blocks = 0, isDamaged = false } = files.find(id) ?? {};
     const bytes = Math.max(size, blocks * BLOB_BLOCK_BYTES);
     if (bytes === 0) throw new ScriptoriumError('CORRUPT', `every copy of data blob ${id} is truncated`);
     let isWhole = true;
     const onLost = isDamaged ? undefined : () => (isWhole = false);
-    const pieces = readBlob(this.#withOwn(id, sources), id, bytes, { onLost });
-    await dataBlobs.store(id, bytes, this.rounds.throttled(pieces, options.isJoining));
+    const pieces = readBlob(this.#withOwn(id, sources), id, bytes, { onLost, shared });
+    const isUrgent = (): boolean => isMissing || options.isJoining();
+    await dataBlobs.store(id, bytes, this.#fetched(pieces, isUrgent));
     if (!isWhole) await files.verify(id); // reading the lost blocks marks the new copy as damaged
     if (!isDamaged) return;
     this.repaired.dataBlobs++;
     options.log.info({ id }, 'a damaged data blob was repaired from the other scribes');
+  }
+
+  /** Yields the pieces of a fetch, and counts them. The rate limit applies except while `isUrgent` returns true. */
+  async *#fetched(pieces: AsyncIterable<Piece>, isUrgent: () => boolean): AsyncGenerator<Piece, void> {
+    for await (const piece of this.rounds.throttled(pieces, isUrgent)) {
+      yield piece;
+      this.fetchedBytes += piece.data.length;
+    }
   }
 
   /** Returns the sources of a blob. A local copy comes first, so that only its bad blocks are fetched from `peers`. */

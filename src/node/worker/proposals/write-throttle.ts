@@ -1,6 +1,8 @@
 /**
- * Limits the rate at which a leader appends. The snapshot scheduler sets a limit when the log grows faster than a
- * snapshot can be taken, because the scribes' disks would otherwise fill up.
+ * Limits the rate at which a leader appends. A limit can have two causes, and the lower limit applies:
+ * - `snapshot`: the log grows faster than a snapshot can be taken, so the scribes' disks would fill up
+ *   (../snapshots/scheduler.ts).
+ * - `catchUp`: the log grows faster than a new or returning scribe can copy it (catch-up-throttle.ts).
  */
 import type { Clock } from '../../../base/clock.ts';
 import { assert } from '../../../core/assert.ts';
@@ -16,6 +18,8 @@ export class WriteThrottle {
   heldMillis = 0;
   readonly #clock: Pick<Clock, 'now' | 'setTimer'>;
   readonly #resume: () => void;
+  /** The limit for each cause, in bytes per second. */
+  readonly #limits = { snapshot: Number.POSITIVE_INFINITY, catchUp: Number.POSITIVE_INFINITY };
   #bytesPerMilli = Number.POSITIVE_INFINITY;
   /** The time at which the limit allows the next append, on the monotonic clock; 0 if nothing was counted yet. */
   #paidAt = 0;
@@ -27,11 +31,12 @@ export class WriteThrottle {
     this.#resume = resume;
   }
 
-  /** Sets the limit. Infinity removes it. */
-  limit(bytesPerSecond: number): void {
+  /** Sets the limit for one cause. Infinity removes that limit. */
+  limit(bytesPerSecond: number, cause: 'snapshot' | 'catchUp'): void {
     assert(bytesPerSecond > 0, 'writes are slowed down, but never stopped');
-    this.#bytesPerMilli = bytesPerSecond / 1000;
-    if (bytesPerSecond !== Number.POSITIVE_INFINITY) return;
+    this.#limits[cause] = bytesPerSecond;
+    this.#bytesPerMilli = Math.min(this.#limits.snapshot, this.#limits.catchUp) / 1000;
+    if (this.#bytesPerMilli !== Number.POSITIVE_INFINITY) return;
     this.#paidAt = 0;
     if (this.#cancel !== null) this.#wake();
   }

@@ -205,14 +205,14 @@ export class SnapshotScheduler {
         freeRate = (1000 * grown) / (systemClock.now() - since);
         alarms.raise(SLOWED_WRITES, 'the log grows faster than a snapshot can be taken; writes are slowed down');
       }
-      if (freeRate !== null) driver.throttle.limit(freeRate * Math.max(SLOWEST, 2 ** -excess));
+      if (freeRate !== null) driver.throttle.limit(freeRate * Math.max(SLOWEST, 2 ** -excess), 'snapshot');
       cancel = systemClock.setTimer(THROTTLE_MILLIS, poll);
     };
     let cancel = systemClock.setTimer(THROTTLE_MILLIS, poll);
     return () => {
       cancel();
       alarms.clear(SLOWED_WRITES);
-      driver.throttle.limit(Number.POSITIVE_INFINITY);
+      driver.throttle.limit(Number.POSITIVE_INFINITY, 'snapshot');
     };
   }
 }

@@ -36,6 +36,8 @@ export class Network {
   readonly schedule: Schedule;
   /** Bytes that were sent, by the names of sender and receiver. */
   readonly carried = new Map<string, number>();
+  /** The speed of each link towards a process, by the name of that process. The default is BYTES_PER_MILLI. */
+  readonly bytesPerMilliTo = new Map<string, number>();
   readonly #random: Random;
   readonly #ports = new Map<string, Port>();
   readonly #held = new Map<string, Process>();
@@ -213,11 +215,12 @@ export class LinkEnd implements Link {
   }
 
   #transmit(bytes: number, arrive: () => void): void {
-    const { schedule, carried } = this.#network;
+    const { schedule, carried, bytesPerMilliTo } = this.#network;
+    const bytesPerMilli = bytesPerMilliTo.get(this.other.#owner.name) ?? BYTES_PER_MILLI;
     const route = `${this.#owner.name} ${this.other.#owner.name}`;
     carried.set(route, (carried.get(route) ?? 0) + bytes);
     this.#sent.push(arrive);
-    this.#lastArrival = Math.max(this.#lastArrival, schedule.now + this.#network.delay()) + bytes / BYTES_PER_MILLI;
+    this.#lastArrival = Math.max(this.#lastArrival, schedule.now + this.#network.delay()) + bytes / bytesPerMilli;
     schedule.at(this.#lastArrival, this.#deliver);
   }
 
