@@ -9,11 +9,15 @@
  *
  * So an old node stays ready in these two cases, and the new node alone holds the rollout back. A dead voter that a
  * node still lists is an ordinary outage, and never makes that node unready.
+ *
+ * The leader also removes a running voter once all other nodes have taken it off their lists. The rollout waits for
+ * that too, because stopping the voter before then could end the quorum, as when two nodes become one.
  */
 
 import type { ScribeMember, StorageUuid } from '../../core/types.ts';
 import { hostAndPort } from '../../net/address.ts';
-import { askEach, scribesAmong } from '../../net/rpc/status-queries.ts';
+import { askEach, isScribe, scribesAmong } from '../../net/rpc/status-queries.ts';
+import type { ScribeStatus, WorkerStatus } from '../../net/status/status.ts';
 import type { ScribeNode } from '../../node/scribe/node.ts';
 import type { WorkerNode } from '../../node/worker/node.ts';
 import type { Peering } from './peering.ts';
@@ -22,16 +26,24 @@ import type { Peering } from './peering.ts';
 export interface ListOfPeers {
   readonly address: string;
   readonly peers: readonly string[] | undefined;
+  /** The voters that the server has taken off its list. */
+  readonly delisted: readonly StorageUuid[];
+}
+
+interface Voter extends ScribeMember {
+  readonly isAlive: boolean;
 }
 
 /** What a node knows when it decides whether it is ready. */
 export interface RolloutFacts {
   readonly ownAddress: string;
+  /** This node's address in the configuration. After a move, it differs from `ownAddress` for a while. */
+  readonly configuredAddress: string | undefined;
   /** The addresses that this node lists, its own address included. */
   readonly listed: readonly string[];
   /** The other voters that still count, even if a change that removes them has begun. */
-  readonly otherVoters: readonly (ScribeMember & { readonly isAlive: boolean })[];
-  /** The lists of the servers that have answered; null if the servers have not been asked yet. */
+  readonly otherVoters: readonly Voter[];
+  /** The lists of this node and of the servers that have answered; null if the servers have not been asked yet. */
   readonly lists: readonly ListOfPeers[] | null;
   /** True if this node has been ready since it started. */
   readonly hasServed: boolean;
@@ -44,26 +56,46 @@ const addressesOf = (servers: readonly { readonly address: string }[]): string[]
 /** Returns why a replaced host keeps this node from being ready, or null if none does. */
 export function whyHeldBack(facts: RolloutFacts): string | null {
   const { ownAddress, listed, otherVoters, hasServed } = facts;
-  const gone = addressesOf(otherVoters.filter(({ address, isAlive }) => !isAlive && !listed.includes(address)));
-  if (gone.length === 0) return null;
-  const stillCounts = (address: string): string =>
-    `the scribe at ${address} is not among this node's peers and does not answer, but it still counts as a voter`;
-  if (facts.lists === null && !hasServed) return stillCounts(gone[0]!);
-  const lists = (facts.lists ?? []).filter(({ address }) => !gone.includes(address));
-  const listersOf = (address: string) => lists.filter(({ peers }) => peers?.includes(address) ?? true);
+  // If a voter has moved to the address of a dead voter, then a list with that address does not mean the dead voter.
+  const taken = [facts.configuredAddress, ...addressesOf(otherVoters.filter(({ isAlive }) => isAlive))];
+  const isDisplaced = ({ address, isAlive }: Voter): boolean => !isAlive && taken.includes(address);
+  const unlisted = otherVoters.filter((voter) => !listed.includes(voter.address) || isDisplaced(voter));
+  if (unlisted[0] === undefined) return null;
+  const stillCounts = ({ address }: ScribeMember): string =>
+    `the scribe at ${address} is not among this node's peers, but it still counts as a voter`;
+  if (facts.lists === null && !hasServed) return stillCounts(unlisted[0]);
+  const dead = unlisted.filter(({ isAlive }) => !isAlive);
+  const lists = (facts.lists ?? []).filter(
+    ({ address }) => taken.includes(address) || !addressesOf(dead).includes(address),
+  );
+  const listersOf = (voter: Voter): readonly ListOfPeers[] =>
+    isDisplaced(voter)
+      ? []
+      : lists.filter(({ address, peers }) => address !== voter.address && (peers?.includes(voter.address) ?? true));
+
   // A server that lists the dead voter but not this node has the list from before this node took the voter's place.
-  for (const address of gone) {
-    const outdated = new Set(
-      addressesOf(listersOf(address).filter(({ peers }) => peers?.includes(ownAddress) === false)),
-    );
-    if (outdated.size > 0) return `${stillCounts(address)}; give the new list of peers to ${[...outdated].join(', ')}`;
+  for (const voter of dead) {
+    const outdated = addressesOf(listersOf(voter).filter(({ peers }) => peers?.includes(ownAddress) === false));
+    if (outdated.length > 0)
+      return `${stillCounts(voter)}, and does not answer; give the new list to ${[...new Set(outdated)].join(', ')}`;
   }
-  const removable = gone.filter((address) => listersOf(address).length === 0);
+
+  // While any voter is down, the leader removes no running voter.
+  const isDelisted = ({ storageUuid }: ScribeMember): boolean =>
+    lists.some(({ delisted }) => delisted.includes(storageUuid));
+  const leaving = otherVoters.every(({ isAlive }) => isAlive) ? unlisted.filter(isDelisted) : dead;
+  const removable = leaving.filter((voter) => listersOf(voter).length === 0);
   const newcomers = listed.filter((address) => address !== ownAddress && !addressesOf(otherVoters).includes(address));
   // If the cluster shrinks, there is no new node to hold the rollout back. The leader's node goes on serving meanwhile.
   if (removable.length <= newcomers.length || (facts.leads && hasServed)) return null;
   return `${stillCounts(removable[0]!)} until the leader has removed it`;
 }
+
+const listIn = (address: string, status: ScribeStatus | WorkerStatus): ListOfPeers => ({
+  address: hostAndPort(address),
+  peers: status.peers,
+  delisted: isScribe(status) ? (status.delisted ?? []) : [],
+});
 
 interface ReplacedHostsOptions {
   readonly peering: Peering;
@@ -90,7 +122,7 @@ export class ReplacedHosts {
     const { peering, scribe, own } = this.#options;
     const listed = this.#options.listed();
     const voters = addressesOf(scribe.summary.settledVoters);
-    if (listed === undefined || voters.every((address) => listed.includes(address))) {
+    if (listed === undefined || new Set(listed.filter((address) => voters.includes(address))).size === voters.length) {
       this.#lists = null;
       return;
     }
@@ -99,9 +131,8 @@ export class ReplacedHosts {
     const others = [...addresses].filter((address) => hostAndPort(address) !== own.address);
     const asked = await askEach(others, { clusterId, security: await peering.callerIn(clusterId) });
     this.#answered = new Set(scribesAmong(asked).map(({ status }) => status.storageUuid));
-    this.#lists = asked.flatMap(({ address, status }) =>
-      status === null ? [] : { address: hostAndPort(address), peers: status.peers },
-    );
+    const answers = asked.flatMap(({ address, status }) => (status === null ? [] : listIn(address, status)));
+    this.#lists = [listIn(own.address, scribe.status()), ...answers];
   }
 
   /** Returns the result of `whyHeldBack`. Call this only if nothing else keeps the node from being ready. */
@@ -111,12 +142,16 @@ export class ReplacedHosts {
     const view = worker?.summary.clusterView;
     const isAlive = (uuid: StorageUuid): boolean =>
       view?.scribes.find(({ storageUuid }) => storageUuid === uuid)?.isReached ?? this.#answered.has(uuid);
-    const otherVoters = scribe.summary.settledVoters
+    const { settledVoters } = scribe.summary;
+    const otherVoters = settledVoters
       .filter(({ storageUuid }) => storageUuid !== own.storageUuid)
       .map((voter) => ({ ...voter, isAlive: isAlive(voter.storageUuid) }));
+    const listed = this.#options.listed();
+    if (listed === undefined) return null;
     const why = whyHeldBack({
       ownAddress: own.address,
-      listed: this.#options.listed() ?? addressesOf(otherVoters),
+      configuredAddress: settledVoters.find(({ storageUuid }) => storageUuid === own.storageUuid)?.address,
+      listed,
       otherVoters,
       lists: this.#lists,
       hasServed: this.#hasServed,

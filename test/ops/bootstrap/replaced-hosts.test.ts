@@ -1,4 +1,4 @@
-/** Tests when a dead voter that a node does not list keeps that node from being ready. A letter is an address. */
+/** Tests when a voter that a node does not list keeps that node from being ready. A letter is an address. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { whyHeldBack } from '../../../src/ops/bootstrap/replaced-hosts.ts';
@@ -9,15 +9,30 @@ interface Situation {
   readonly voters: string;
   /** The list of each running server; null for a server without a list. A voter that is left out is dead. */
   readonly lists: Readonly<Record<string, string | null>>;
+  /** The voters that the nodes have taken off their lists. */
+  readonly delisted?: string;
   readonly hasAsked?: boolean;
   readonly hasServed?: boolean;
   readonly leads?: boolean;
 }
 
-function whyIn({ own, voters, lists, hasAsked = true, hasServed = false, leads = false }: Situation): string | null {
-  const answers = Object.entries(lists).map(([address, list]) => ({ address, peers: list?.split('') }));
+function whyIn({
+  own,
+  voters,
+  lists,
+  delisted = '',
+  hasAsked = true,
+  hasServed = false,
+  leads = false,
+}: Situation): string | null {
+  const answers = Object.entries(lists).map(([address, list]) => ({
+    address,
+    peers: list?.split(''),
+    delisted: [...delisted],
+  }));
   return whyHeldBack({
     ownAddress: own,
+    configuredAddress: own,
     listed: [...lists[own]!],
     otherVoters: [...voters.replace(own, '')].map((address) => ({
       scribeId: address,
@@ -25,19 +40,30 @@ function whyIn({ own, voters, lists, hasAsked = true, hasServed = false, leads =
       address,
       isAlive: address in lists,
     })),
-    lists: hasAsked ? answers.filter(({ address }) => address !== own) : null,
+    lists: hasAsked ? answers : null,
     hasServed,
     leads,
   });
 }
 
 const SHRUNK = { own: 'b', voters: 'abcd', lists: { b: 'bcd', c: 'bcd', d: 'bcd' } };
+const LEAVING = { ...SHRUNK, lists: { ...SHRUNK.lists, a: 'abcd' }, delisted: 'a' };
 const RELISTED = { own: 'b', voters: 'abc', lists: { b: 'bcd', c: 'bcd' } };
 const SUCCESSOR = { own: 'd', voters: 'abcd', lists: { b: 'abc', c: 'bcd', d: 'bcd' } };
 
 const READY: Readonly<Record<string, Situation>> = {
   'while a voter that it lists is down': { own: 'b', voters: 'abc', lists: { b: 'abc', c: 'abc' } },
-  'while a voter that it does not list still runs': { ...SHRUNK, lists: { ...SHRUNK.lists, a: 'abcd' } },
+  'while a voter runs that no node has ever listed': { ...LEAVING, delisted: '' },
+  'while a voter that is to leave runs, and a listed voter is down': {
+    ...LEAVING,
+    lists: { a: 'abcd', b: 'bcd', c: 'bcd' },
+  },
+  'while two voters that are to leave run and list each other': {
+    own: 'c',
+    voters: 'abcde',
+    lists: { a: 'abcde', b: 'abcde', c: 'cde', d: 'cde', e: 'cde' },
+    delisted: 'ab',
+  },
   'while the new list has yet to reach another node': { ...SHRUNK, lists: { ...SHRUNK.lists, c: 'abcd' } },
   'while the new list has yet to reach a separate worker': { ...SHRUNK, lists: { ...SHRUNK.lists, w: 'abcd' } },
   'while another server has no list': { ...SHRUNK, lists: { ...SHRUNK.lists, c: null } },
@@ -55,11 +81,12 @@ for (const [name, situation] of Object.entries(READY))
 const NOT_READY: Readonly<Record<string, readonly [Situation, RegExp]>> = {
   'while the cluster has yet to shrink': [{ ...SHRUNK, hasServed: true }, /at a .* until the leader has removed it$/],
   'after its start, even as the leader, while the cluster has yet to shrink': [{ ...SHRUNK, leads: true }, /at a /],
+  'while a running voter that the nodes have taken off their lists still counts': [LEAVING, /at a .* has removed it$/],
   'while more voters are gone than new nodes are listed': [
     { own: 'c', voters: 'abcde', lists: { c: 'cdef', d: 'cdef', e: 'cdef' } },
     /until the leader has removed it$/,
   ],
-  'while another node still lists the host that it replaces': [SUCCESSOR, /give the new list of peers to b$/],
+  'while another node still lists the host that it replaces': [SUCCESSOR, /give the new list to b$/],
   'even as the leader, while the host that it replaces counts': [
     { ...SUCCESSOR, hasServed: true, leads: true },
     /to b$/,
@@ -68,3 +95,22 @@ const NOT_READY: Readonly<Record<string, readonly [Situation, RegExp]>> = {
 };
 for (const [name, [situation, reason]] of Object.entries(NOT_READY))
   test(`a node is not ready ${name}`, () => assert.match(whyIn(situation) ?? '', reason));
+
+test('a node is not ready while a dead voter counts whose address another voter has taken', () => {
+  const voter = (name: string, address: string, isAlive: boolean) => ({
+    scribeId: name,
+    storageUuid: name,
+    address,
+    isAlive,
+  });
+  const why = whyHeldBack({
+    ownAddress: 'a',
+    configuredAddress: 'a',
+    listed: [...'abc'],
+    otherVoters: [voter('dead', 'b', false), voter('moved', 'b', true), voter('c', 'c', true)],
+    lists: [...'abc'].map((address) => ({ address, peers: [...'abc'], delisted: [] })),
+    hasServed: true,
+    leads: false,
+  });
+  assert.match(why ?? '', /at b .* until the leader has removed it$/);
+});
