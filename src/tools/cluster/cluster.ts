@@ -338,7 +338,7 @@ export class Cluster extends LocalCluster {
       const leading = statuses
         .filter((status) => status?.role === 'leader' && status.appliedIndex >= status.commitIndex)
         .toSorted((left, right) => right!.term - left!.term)[0];
-      return this.workers.find(({ id }) => id === leading?.workerId);
+      return leading && candidates[statuses.indexOf(leading)];
     });
   }
 
@@ -373,10 +373,13 @@ export class Cluster extends LocalCluster {
   }
 
   protected async startRelays(): Promise<void> {
-    for (const { id, address, behind } of this.scribes)
-      if (behind !== undefined) this.#relays.set(id, await Relay.start(address, behind, this.#speed));
+    for (const scribe of this.scribes) await this.startRelay(scribe);
     for (const { id, address, behind } of this.workers)
       if (behind !== undefined) this.#workerRelays.set(id, await Relay.start(address, behind, this.#speed));
+  }
+
+  protected async startRelay({ id, address, behind }: LocalScribe): Promise<void> {
+    if (behind !== undefined) this.#relays.set(id, await Relay.start(address, behind, this.#speed));
   }
 
   #disksOf(ids: readonly string[]): readonly string[] {

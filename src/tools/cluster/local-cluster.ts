@@ -79,7 +79,7 @@ export class LocalCluster {
   readonly directory: string;
   readonly clusterFile: string;
   readonly scribes: LocalScribe[];
-  readonly workers: readonly LocalWorker[];
+  workers: readonly LocalWorker[];
   /** The process last started under each name. */
   readonly processes = new Map<string, ServerProcess>();
   /** The script that servers run from their next start on. */

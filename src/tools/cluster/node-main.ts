@@ -37,12 +37,13 @@ async function call(method: Method, request: IncomingMessage, limits: CallOption
 /**
  * Answers one request:
  * - `/scribe/status` and `/worker/status` return a status.
+ * - `/notReady` returns why the node is not ready, or null.
  * - `/block/MILLIS` blocks the event loop for that long.
  * - `/METHOD/DEADLINE_MILLIS` calls a method of the node. application-client.ts sends these requests.
  */
 async function answer(request: IncomingMessage, signal: AbortSignal): Promise<string | Buffer> {
   const [, what, detail] = request.url!.split('/');
-  if (what === 'scribe' || what === 'worker') return JSON.stringify((await node.status())[what]);
+  if (what === 'scribe' || what === 'worker' || what === 'notReady') return JSON.stringify((await node.status())[what]);
   if (what === 'block') return Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, Number(detail));
   const outcome = call(what as Method, request, { deadlineMillis: Number(detail), signal });
   return serialize(await outcome.catch((error) => ({ error: encodeError(error) })));

@@ -75,7 +75,7 @@ async function isCounted(cluster: Cluster, id: string): Promise<boolean> {
   return await until(`${id} to catch up, or to be reported`, async () => {
     const status = await cluster.scribeStatus(id);
     if (status === undefined) return undefined;
-    const alarm = `"disk-went-back","scribeId":"${id}","storageUuid":"${status.storageUuid}"`;
+    const alarm = `"disk-went-back","scribeId":"${status.scribeId}","storageUuid":"${status.storageUuid}"`;
     if (cluster.workers.some((worker) => cluster.process(worker.id).output.includes(alarm))) return false;
     return status.durableIndex > commitIndex ? true : undefined;
   });

@@ -63,6 +63,10 @@ const FAULTS: Readonly<Record<string, Explanation & { readonly is: string }>> = 
     waitsFor: 'the application, if the calls pass through it',
     remedy: 'shorter work on its event loop',
   },
+  'replace-host': { is: 'a host is replaced by one with a new address', ...CATCHING_UP },
+  scale: { is: 'hosts are added or taken away', ...CATCHING_UP },
+  'exchange-addresses': { is: 'nodes come back at the addresses of other nodes', ...START },
+  'stale-list': { is: 'a node is cut off while another node does not list it', ...SILENCE },
   partition: { is: 'a server is cut off', ...SILENCE },
   'one-way': { is: 'a link works in one direction only', ...SILENCE },
   'slow-link': {

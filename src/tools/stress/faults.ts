@@ -14,6 +14,7 @@ import { runCopy } from './archive/copy.ts';
 import type { FaultyStore, StoreFault } from './archive/faulty-store.ts';
 import type { Clocks } from './clocks.ts';
 import { flipBit, flipBitsInDataBlobs, flipMarked, restartOrReplace } from './damage.ts';
+import { Operator } from './host-faults.ts';
 import { Random } from './random.ts';
 import { restartInTurn, rollOut, SNAPSHOT_MARK, writeMachine } from './releases.ts';
 
@@ -87,6 +88,25 @@ const archiveFault =
   (fault: StoreFault): Fault =>
   ({ clusterId }, random, { store }) =>
     store.damage(clusterId, fault, random, () => hold(random, 1_000, 4_000));
+
+/** The chance that a step of an operator is followed by a kill, a pause or a partition. */
+const DISTURBANCE_CHANCE = 0.3;
+
+/** Makes a fault from an act of an operator who looks after embedded nodes, and adds other faults between its steps. */
+const hostFault =
+  (act: (operator: Operator) => Promise<string>): Fault =>
+  async (cluster, random) => {
+    const added: string[] = [];
+    const betweenSteps = async (): Promise<void> => {
+      await hold(random, 300, 1_000);
+      if (!random.chance(DISTURBANCE_CHANCE)) return;
+      const name = random.pick(['kill', 'pause', 'partition'] as const);
+      added.push(name);
+      await FAULTS[name](cluster, random);
+    };
+    const description = await act(new Operator(cluster as NodeCluster, random, betweenSteps));
+    return added.length === 0 ? description : `${description}; meanwhile ${added.join(', ')}`;
+  };
 
 export const FAULTS = {
   kill: async (cluster, random) => {
@@ -224,6 +244,10 @@ export const FAULTS = {
     await cluster.replaceDisk(id);
     return `the disk of scribe ${id} lost, a blank one in its place`;
   },
+  'replace-host': hostFault((operator) => operator.replaceHost()),
+  scale: hostFault((operator) => operator.scale()),
+  'exchange-addresses': hostFault((operator) => operator.exchangeAddresses()),
+  'stale-list': hostFault((operator) => operator.staleList()),
   'bit-flip': async (cluster, random) => {
     const { id, directory } = random.pick(cluster.scribes);
     await cluster.process(id).killHard(); // a running scribe might delete a file while it is being changed
@@ -287,13 +311,20 @@ export const MOUNTING_FAULTS: readonly FaultName[] = [
 /** If a run includes any of these faults, its cluster gets an archive. */
 export const ARCHIVE_FAULTS = FAULT_NAMES.filter((name) => name.startsWith('archive-') || name === 'copy');
 
-const ONLY_EMBEDDED: readonly FaultName[] = ['restart', 'blocked-loop'];
+const ONLY_EMBEDDED: readonly FaultName[] = [
+  'restart',
+  'blocked-loop',
+  'replace-host',
+  'scale',
+  'exchange-addresses',
+  'stale-list',
+];
 const NO_CLOCK = "this tool cannot set the clock of a node's thread";
 const NOT_EMBEDDED: { readonly [name in FaultName]?: string } = {
   clock: NO_CLOCK,
   'clock-step': NO_CLOCK,
   'sick-scribe': 'a scribe cannot be paused while the worker in the same process restarts',
-  members: "the nodes' list of peers is fixed",
+  members: "the members follow the nodes' lists of peers; use replace-host and scale",
   copy: "this tool cannot put a node's thread on another network",
 };
 

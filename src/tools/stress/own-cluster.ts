@@ -17,6 +17,7 @@ import { FaultyStore } from './archive/faulty-store.ts';
 import { checkRestore } from './archive/restore.ts';
 import { Clocks } from './clocks.ts';
 import { ARCHIVE_FAULTS, FAULTS, type FaultName, MOUNTING_FAULTS, orderOf, untilCaughtUp } from './faults.ts';
+import { checkVoters } from './host-faults.ts';
 import { Random } from './random.ts';
 import { writeBase, writeMachine, writeRelease, writeTypedBase } from './releases.ts';
 import type { Target } from './target.ts';
@@ -119,14 +120,16 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
   const { tls } = cluster;
   const { security, release } = await openSecurity(tls);
   const next = orderOf(options.seed, options.faults);
-  const http = cluster.workers.map((worker) => worker.http);
   let answered = 0;
   return {
     clusterFlags: ['--cluster', cluster.clusterFile],
     workers: cluster.workers.map(({ address }) => address),
-    http,
-    ...(options.isEmbedded === true && {
-      throughApplications: () => applicationClient(http, () => answered++),
+    http: cluster.workers.map(({ http }) => http),
+    ...(cluster instanceof NodeCluster && {
+      workers: cluster.addresses,
+      http: cluster.httpAddresses,
+      healthy: () => checkVoters(cluster),
+      throughApplications: () => applicationClient(cluster.httpAddresses, () => answered++),
       stats: () => ({ 'calls answered through the applications': answered }),
     }),
     access: { ...ANYBODY, security },

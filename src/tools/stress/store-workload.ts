@@ -30,7 +30,7 @@ export async function openStore(context: WorkloadContext): Promise<Workload> {
   const { target, random, observe } = context;
   const { workers, tls, access, prefix } = target;
   const accesses = Array.from({ length: CLIENTS }, (_, number) => new ClientAccess(callerOf(target, number)));
-  const readers = workers.map((address) => new WorkerReader(address, access));
+  const readers = workers.map((_, at) => new WorkerReader(() => workers[at % workers.length]!, access));
   const load = new Load(accesses, random.fork(), { prefix, observe, readers });
   try {
     const bank = await BankLoad.connect({ workers, tls }, TELLERS, random.fork(), { prefix, observe });

@@ -14,7 +14,7 @@ export type Stats = Readonly<Record<string, number>>;
 
 /** How clients reach a cluster. */
 export interface Servers {
-  /** The addresses of the workers. */
+  /** The addresses of the workers. If hosts come and go, this array and `http` are updated in place. */
   readonly workers: readonly string[];
   /** Addresses of the workers' HTTP ports, if they are known. */
   readonly http?: readonly string[];
@@ -55,7 +55,10 @@ export interface Target extends Servers {
   restore?(check: (restored: Servers) => Promise<void>): Promise<Stats>;
   /** Runs `scriptorium verify` on a host of the cluster, so that the logs need not be sent to this machine. */
   verify?(): Promise<Finished>;
-  /** Waits until `scriptorium status` reports a healthy cluster. Present only for a fleet, which outlives the run. */
+  /**
+   * Checks the state in which the run leaves the cluster. For a fleet, which outlives the run, `scriptorium status` must
+   * report a healthy cluster. For embedded nodes, the voters must be exactly the listed nodes.
+   */
   healthy?(): Promise<void>;
   stats?(): Stats;
   end(): Promise<void>;

@@ -17,14 +17,15 @@ import { type CallOutcome, interpretRead, type StoreAccess, wordsOf } from './st
 const AFTER_FAILURE_MILLIS = 20;
 
 export class WorkerReader implements StoreAccess {
-  readonly #address: string;
+  readonly #address: () => string;
   readonly #access: Access;
   #connection: Connection | null = null;
   #hasFailed = false;
   #isClosed = false;
 
-  constructor(address: string, access: Access) {
-    this.#address = workerAt(address);
+  /** `address` is called for each new connection, because the worker's host may have been replaced. */
+  constructor(address: () => string, access: Access) {
+    this.#address = address;
     this.#access = access;
   }
 
@@ -32,7 +33,7 @@ export class WorkerReader implements StoreAccess {
   async ready(): Promise<void> {
     if (this.#hasFailed) await pause(AFTER_FAILURE_MILLIS);
     if (this.#connection?.isOpen !== true)
-      this.#connection = await connectTo(this.#address, this.#access).catch(() => null);
+      this.#connection = await connectTo(workerAt(this.#address()), this.#access).catch(() => null);
     if (this.#isClosed) this.#connection?.close();
   }
 

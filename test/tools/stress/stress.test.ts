@@ -83,7 +83,7 @@ for (const [workloads, faults] of Object.entries(FAULTS_BY_WORKLOAD))
 
 for (const workloads of budget(['store'], Object.keys(FAULTS_BY_WORKLOAD)))
   test(`a run of ${workloads} is valid on embedded nodes`, { skip: noLazyDisk() ?? false }, async () => {
-    const faults = budget(['blocked-loop'], faultsFor(true));
+    const faults = budget(['blocked-loop', 'replace-host'], faultsFor(true));
     const args = ['--faults', faults.join(), '--workloads', workloads, '--out-dir', temporaryDirectory()];
     const stdout = await succeed('stress', '--embedded', '--seconds', String(budget(1, SOAK_MINUTES * 60)), ...args);
     assert.match(stdout, /^calls answered through the applications +[1-9]/m);
