@@ -4,6 +4,7 @@
 #define SCRIPTORIUM_ALIGNED_BUFFER_H_
 
 #include <sys/mman.h>
+#include <unistd.h>
 
 #include <cstdint>
 #include <cstdio>
@@ -22,13 +23,7 @@ inline constexpr size_t kHugePageBytes = 2 << 20;
 class AlignedBuffer {
  public:
   AlignedBuffer() = default;
-  AlignedBuffer(size_t bytes, size_t alignment)
-      : size_(RoundUp(bytes, alignment)), data_(static_cast<uint8_t*>(std::aligned_alloc(alignment, size_))) {
-    if (data_ == nullptr) {
-      // Abort, as a failed `new` does. This is not an assertion, because running out of memory is not a bug.
-      std::fputs("Scriptorium is out of memory and must stop. No acknowledged write is lost.\n", stderr);
-      std::abort();
-    }
+  AlignedBuffer(size_t bytes, size_t alignment) : size_(RoundUp(bytes, alignment)), data_(Allocate(size_, alignment)) {
     // Ask for huge pages before the memory is first used. Without huge pages, the buffer works but is slower.
     if (alignment >= kHugePageBytes) (void)::madvise(data_.get(), size_, MADV_HUGEPAGE);
     std::memset(data_.get(), 0, size_);
@@ -39,6 +34,20 @@ class AlignedBuffer {
   size_t size() const { return size_; }
 
  private:
+  // A large buffer needs a memory mapping of its own, so it is the first to fail if the process has used up its
+  // mappings or its address space. Such a shortage may pass, so wait for up to a minute (S28).
+  static uint8_t* Allocate(size_t bytes, size_t alignment) {
+    constexpr useconds_t kPauseMicros = 10'000;
+    constexpr int kMaxAttempts = 6000;
+    for (int attempt = 0; attempt < kMaxAttempts; ++attempt) {
+      if (void* memory = std::aligned_alloc(alignment, bytes)) return static_cast<uint8_t*>(memory);
+      usleep(kPauseMicros);
+    }
+    // Abort, as a failed `new` does. This is not an assertion, because running out of memory is not a bug.
+    std::fputs("Scriptorium is out of memory and must stop. No acknowledged write is lost.\n", stderr);
+    std::abort();
+  }
+
   struct Free {
     void operator()(uint8_t* bytes) const { std::free(bytes); }
   };

@@ -96,6 +96,9 @@ class FileSystem {
   // Returns true if a process may still write to the file. Even a dead process can have writes in flight
   // (recovery/late_writes.h).
   virtual Result<bool> BeingWritten(const std::string&) { return false; }
+  // Returns true if the path of the open file no longer leads to that file: the file was deleted, moved or replaced.
+  // Needs no file descriptor.
+  virtual bool IsGone(const File&) { return false; }
   virtual Result<Volume> Describe(const std::string& directory) = 0;
   // Opens a queue for up to `depth` writes at a time. Returns an error if the system does not support the write mode.
   virtual Result<std::unique_ptr<WriteQueue>> OpenQueue(WriteMode mode, uint32_t depth) = 0;
@@ -116,6 +119,9 @@ FileSystem& PosixFileSystem();
 // Writes all bytes, with several calls if needed. Fails if a partial write is not a multiple of `alignment`, because
 // direct I/O cannot continue from an unaligned offset (S29). Pass 1 for a file without direct I/O.
 Status WriteFully(File& file, const uint8_t* from, size_t bytes, uint64_t offset, size_t alignment);
+// Like WriteFully(), but with the flag RWF_DSYNC. A failed call is never retried, not even after EINTR, because the
+// call includes a sync, and after a failed sync the content of the disk is unknown (R30).
+Status WriteDurably(File& file, const uint8_t* from, size_t bytes, uint64_t offset, size_t alignment);
 // Returns the error for a write that stored only `written` of `wanted` bytes.
 Status ShortWrite(const File& file, uint64_t offset, size_t written, size_t wanted);
 // Reads exactly `bytes` bytes. Returns an error if the file ends earlier.

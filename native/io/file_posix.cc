@@ -204,6 +204,15 @@ class PosixFileSystemImplementation final : public FileSystem {
     return flock(descriptor.number(), LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK;
   }
 
+  bool IsGone(const File& file) override {
+    const Location place = Find(file.path());
+    struct stat named {};
+    struct stat held {};
+    // Only ENOENT shows that the file is gone. After other errors, the file may just be inaccessible.
+    if (fstatat(place.directory, place.name.c_str(), &named, AT_SYMLINK_NOFOLLOW) != 0) return errno == ENOENT;
+    return fstat(file.descriptor(), &held) == 0 && (held.st_dev != named.st_dev || held.st_ino != named.st_ino);
+  }
+
   Result<Volume> Describe(const std::string& directory) override { return DescribeVolume(directory); }
 
   Result<std::unique_ptr<WriteQueue>> OpenQueue(WriteMode mode, uint32_t depth) override {

@@ -40,28 +40,26 @@ class Blocking final : public WriteQueue {
     return file.DataSync();
   }
 
-  // Writes with the flag RWF_DSYNC. A failed call is never retried, not even after EINTR, because the call includes a
-  // sync, and after a failed sync the content of the disk is unknown (R30).
-  static Status WriteDurably(File& file, const uint8_t* from, size_t bytes, uint64_t offset, size_t alignment) {
-    for (size_t done = 0; done < bytes;) {
-      iovec part{const_cast<uint8_t*>(from + done), bytes - done};
-      const ssize_t written = WriteWithFlags(file.descriptor(), part, offset + done, kDsyncFlag);
-      if (written < 0) {
-        return FromErrno(errno, "durable write", file.path() + " at offset " + std::to_string(offset + done));
-      }
-      if (written == 0 || static_cast<size_t>(written) % alignment != 0) {
-        return ShortWrite(file, offset + done, static_cast<size_t>(written), bytes - done);
-      }
-      done += static_cast<size_t>(written);
-    }
-    return Status();
-  }
-
   WriteMode mode_;
   std::vector<Completion> completions_;
 };
 
 }  // namespace
+
+Status WriteDurably(File& file, const uint8_t* from, size_t bytes, uint64_t offset, size_t alignment) {
+  for (size_t done = 0; done < bytes;) {
+    iovec part{const_cast<uint8_t*>(from + done), bytes - done};
+    const ssize_t written = WriteWithFlags(file.descriptor(), part, offset + done, kDsyncFlag);
+    if (written < 0) {
+      return FromErrno(errno, "durable write", file.path() + " at offset " + std::to_string(offset + done));
+    }
+    if (written == 0 || static_cast<size_t>(written) % alignment != 0) {
+      return ShortWrite(file, offset + done, static_cast<size_t>(written), bytes - done);
+    }
+    done += static_cast<size_t>(written);
+  }
+  return Status();
+}
 
 std::unique_ptr<WriteQueue> BlockingWriteQueue(WriteMode mode) { return std::make_unique<Blocking>(mode); }
 

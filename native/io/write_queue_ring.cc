@@ -3,6 +3,9 @@
 //
 // The kernel's completion ring has at least twice as many entries as there can be writes in flight, so it should never
 // overflow. If the kernel reports an overflow anyway, all writes in flight fail, because their results may be lost.
+//
+// The kernel needs memory for each request, and often a thread. If it lacks either, it refuses the request without
+// having run it. The queue then makes that write with a blocking call, which needs neither (S28).
 #include <linux/io_uring.h>
 #include <sys/eventfd.h>
 #include <sys/mman.h>
@@ -20,7 +23,6 @@ namespace scriptorium {
 namespace {
 
 constexpr int kMaxRetries = 64;
-constexpr useconds_t kRetryPauseMicros = 5000;
 
 // IORING_FEAT_EXT_ARG, IORING_ENTER_EXT_ARG and struct io_uring_getevents_arg, which Linux 5.11 added to allow a wait
 // with a timeout. They are defined here because the installed kernel headers may be older.
@@ -185,9 +187,12 @@ class Ring final : public WriteQueue {
       const long result = Enter(wait_micros);
       if (result == 1) return;
       if (result < 0 && errno != EINTR && errno != EAGAIN && errno != EBUSY && errno != ENOMEM) break;
+      if (result < 0 && (errno == EAGAIN || errno == ENOMEM) && has_worked_) {
+        // The kernel has not read the request, so the request can be taken out of the ring.
+        __atomic_store_n(submission_tail_, tail, __ATOMIC_RELEASE);
+        return WriteBlocking(slots_[slot]);
+      }
       if (attempt >= kMaxRetries) break;
-      // The kernel had no memory for the request and did not accept it. Try again after a pause.
-      if (result < 0 && (errno == EAGAIN || errno == ENOMEM)) usleep(kRetryPauseMicros);
     }
     // The failed request stays in the ring, and the next submission would run it. So the ring is unusable.
     FailAll(FromErrno(errno, "submit to", "io_uring"));
@@ -208,16 +213,20 @@ class Ring final : public WriteQueue {
     settled_.clear();
   }
 
-  // Handles the kernel's result for a slot: a number of bytes, or a negative errno. Submits the write again if it was
-  // interrupted or is only partly done, and otherwise finishes it.
+  // Handles the kernel's result for a slot: a number of bytes, or a negative errno. Submits the write again if it is
+  // only partly done or was not run. A write that has failed is never repeated, not even after EINTR, because the write
+  // includes a sync, and after a failed sync the content of the disk is unknown (R30).
   void Settle(uint64_t slot, int32_t result) {
     if (slot >= slots_.size() || slots_[slot].file == nullptr) return;
     Slot& write = slots_[slot];
-    if ((result == -EAGAIN || result == -EINTR) && ++write.retries <= kMaxRetries) return Start(slot);
+    if (result == -EAGAIN && ++write.retries <= kMaxRetries) return Start(slot);
+    // ECANCELED is the kernel's answer if it cannot create a thread for the request.
+    if ((result == -EAGAIN || result == -ECANCELED) && has_worked_) return WriteBlocking(write);
     if (result < 0) {
       return Finish(write, FromErrno(-result, "durable write",
                                      write.file->path() + " at offset " + std::to_string(write.offset)));
     }
+    has_worked_ = true;
     const auto written = static_cast<size_t>(result);
     if (written == write.bytes) return Finish(write, Status());
     if (written == 0 || written > write.bytes || written % write.alignment != 0) {
@@ -227,6 +236,10 @@ class Ring final : public WriteQueue {
     write.offset += written;
     write.bytes -= written;
     Start(slot);
+  }
+
+  void WriteBlocking(Slot& write) {
+    Finish(write, WriteDurably(*write.file, write.from, write.bytes, write.offset, write.alignment));
   }
 
   // Stores the final result of a write, and frees its slot.
@@ -245,6 +258,8 @@ class Ring final : public WriteQueue {
 
   int ring_ = -1;          // The descriptor of the io_uring instance.
   bool can_wait_ = false;  // True if the kernel supports waiting with a timeout.
+  // True once the ring has done a write. Until then a refusal is an error, so that another write mode is chosen.
+  bool has_worked_ = false;
   Mapping rings_;
   Mapping entries_;
   uint32_t* submission_tail_ = nullptr;

@@ -358,8 +358,15 @@ bool GroupCommit::Collect(bool wait) {
     SCRIPTORIUM_ASSERT(block != in_flight_.end() && !block->done, "each write of a block completes exactly once");
     block->done = true;
   }
+  if (!failed_ && !completions_.empty()) FailIfGone();
   if (!failed_ && (!is_short_ || SettleSpace())) Publish();
   return !completions_.empty();
+}
+
+// Fails the journal if the blocks in flight hold records, and their file or its directory is gone (S56).
+void GroupCommit::FailIfGone() {
+  if (std::all_of(in_flight_.begin(), in_flight_.end(), [](const InFlight& block) { return block.only_seal; })) return;
+  if (const Status status = segments_.CheckStillThere(*segment_.file); !status.ok()) Fail(status);
 }
 
 // Removes the completed blocks at the front of `in_flight_`, makes them readable, and reports them to the listener.

@@ -213,6 +213,7 @@ class GroupCommit {
     const auto under_way = [](const InFlight& block) { return !block.done; };
     while (std::any_of(in_flight_.begin(), in_flight_.end(), under_way) && Collect(true)) continue;
   }
+  void FailIfGone();
   void Publish();
   void FinishSegment(const BlockHeader& last);
   void Count(const InFlight& block);

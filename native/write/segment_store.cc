@@ -29,6 +29,10 @@ std::map<uint64_t, uint64_t> SmallSizes(const std::vector<SegmentHeader>& existi
   return sizes;
 }
 
+Status Removed(const std::string& path) {
+  return Status(Code::kIoError, path + ": the file was removed while the journal was open");
+}
+
 }  // namespace
 
 SegmentStore::SegmentStore(FileSystem& files, Options options, const std::vector<SegmentHeader>& existing,
@@ -139,11 +143,26 @@ Status SegmentStore::CheckPresent() {
   for (const uint64_t number : expected) {
     // Skip segments that were released while the mutex was unlocked: their files may already be deleted.
     if (number < released_ || headers_.find(number) == headers_.end()) continue;
-    if (!std::binary_search(present.begin(), present.end(), number)) {
-      return Status(Code::kIoError, PathOf(number) + ": the file was removed while the journal was open");
-    }
+    if (!std::binary_search(present.begin(), present.end(), number)) return Removed(PathOf(number));
   }
   return Status();
+}
+
+Status SegmentStore::CheckStillThere(const File& file) {
+  const Space::Clock::time_point now = Space::Clock::now();
+  const Space::Clock::duration age = now - looked_at_;
+  // A journal without threads belongs to a test, whose calls to the disk must not depend on the time.
+  if (age < kLookEvery || !options_.own_thread) return Status();
+  looked_at_ = now;
+  Status status;
+  if (age >= kPollEvery) {
+    status = CheckPresent();
+  } else if (options_.lock != nullptr) {
+    status = options_.lock->CheckPlace();
+  }
+  // A shortage only prevents the listing of the older segments, which the background thread repeats.
+  if (!status.ok() && !status.is_short()) return status;
+  return files_.IsGone(file) ? Removed(file.path()) : Status();
 }
 
 Result<SegmentStore::Writable> SegmentStore::OpenForWriting(uint64_t number) {

@@ -108,6 +108,11 @@ class SegmentStore {
   void Release(uint64_t number);
   // True if the segment is released. Its file may then have been reused, so the caller must discard what it has read.
   bool Released(uint64_t number) const;
+  // Call this before acknowledging blocks that were written to `file`. Writes to a deleted file succeed, so only a look
+  // at the directory shows that the blocks are lost (S56). Returns an error if the directory or `file` is no longer in
+  // place. The look costs a few system calls, so it is skipped if the previous look is younger than kLookEvery. After a
+  // rest of kPollEvery, the look covers all segments. Calls must not overlap.
+  Status CheckStillThere(const File& file);
   // Call this after writing a block. Within about a second, the background thread then checks that the directory and
   // all needed files still exist. If not, it calls the callback of OnLost().
   void Written();
@@ -152,6 +157,7 @@ class SegmentStore {
 
   static constexpr size_t kMaxReadingFiles = 32;
   static constexpr std::chrono::seconds kPollEvery{1};
+  static constexpr std::chrono::milliseconds kLookEvery{10};
 
   FileSystem& files_;
   const Options options_;
@@ -173,6 +179,8 @@ class SegmentStore {
   std::function<void(const Status&)> on_lost_;
   std::atomic<bool> written_{false};  // True if blocks were written since the last check that their files still exist.
   Space::Clock::time_point next_poll_ = Space::Clock::time_point::max();
+  // When CheckStillThere() last began to look at the directory. Not protected by `mutex_`.
+  Space::Clock::time_point looked_at_ = Space::Clock::now();
   uint64_t notices_ = 0;           // Counts calls of Notify(), so that the background thread misses no wake-up.
   bool preparing_ = false;         // True while a thread makes a segment.
   bool reserving_ = false;         // True while a thread reserves disk space.

@@ -19,6 +19,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { setTimeout as pause } from 'node:timers/promises';
 import { DurableLog } from '../../src/journal.ts';
 import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
@@ -78,8 +79,8 @@ test('S56: an open journal fails when its directory is replaced, and never write
   await opened.durable(opened.journal.append(makeBatch({ firstIndex: 1 })));
   renameSync(directory, join(folder, 'moved'));
   cpSync(join(folder, 'moved'), directory, { recursive: true });
-  await opened.durable(opened.journal.append(makeBatch({ firstIndex: 2 })));
-  // The journal checks its directory periodically after writes, so it fails without having to fill a segment.
+  opened.journal.append(makeBatch({ firstIndex: 2 }));
+  // The journal checks its directory after writes, so it fails without having to fill a segment.
   const alive = setInterval(() => {}, 60_000);
   const failure = await opened.failure;
   clearInterval(alive);
@@ -94,6 +95,52 @@ test('S56: an open journal fails when its directory is replaced, and never write
     }),
   );
   assert.deepEqual(tails, [2, 1]);
+});
+
+const segmentsIn = (directory: string): string[] =>
+  readdirSync(directory)
+    .filter((name) => name.startsWith('segment-'))
+    .sort()
+    .map((name) => join(directory, name));
+
+/** Ways to take the files away from an open log that has one segment. */
+const REMOVALS: Record<string, (directory: string) => void> = {
+  'its directory was deleted': (directory) => rmSync(directory, { recursive: true }),
+  'its directory was renamed': (directory) => renameSync(directory, `${directory}-moved`),
+  'its directory was replaced': (directory) => {
+    renameSync(directory, `${directory}-moved`);
+    cpSync(`${directory}-moved`, directory, { recursive: true });
+  },
+  'its segment was deleted': (directory) => unlinkSync(segmentsIn(directory)[0]!),
+  'its segment was replaced': (directory) => {
+    cpSync(segmentsIn(directory)[0]!, `${directory}-copy`);
+    renameSync(`${directory}-copy`, segmentsIn(directory)[0]!);
+  },
+};
+
+/** Twice the time for which the journal relies on its last look at the directory. */
+const REST_MILLIS = 20;
+
+for (const [what, remove] of Object.entries(REMOVALS))
+  test(`S56: the first append after a rest is not acknowledged if ${what}`, async () => {
+    const directory = join(temporaryDirectory(), 'log');
+    const log = await DurableLog.open({ directory, create: true, segmentBytes: SEGMENT_BYTES });
+    await log.append(Buffer.from('before'));
+    remove(directory);
+    await pause(REST_MILLIS);
+    await assert.rejects(log.append(Buffer.from('after')), { code: 'JOURNAL_FAILED' });
+    await log.close().catch(() => {});
+  });
+
+test('S56: the first append after a long rest is not acknowledged if an older segment was deleted', async () => {
+  const directory = join(temporaryDirectory(), 'log');
+  const log = await DurableLog.open({ directory, create: true, segmentBytes: SEGMENT_BYTES });
+  for (let bytes = 0; bytes <= SEGMENT_BYTES; bytes += MEBIBYTE) await log.append(Buffer.alloc(MEBIBYTE));
+  // Rest until the check that follows a write is over.
+  await pause(1200);
+  unlinkSync(segmentsIn(directory)[0]!);
+  await assert.rejects(log.append(Buffer.from('after')), { code: 'JOURNAL_FAILED' });
+  await log.close().catch(() => {});
 });
 
 test('S18: the newest segment may be missing only if it was prepared ahead and never used', async () => {
