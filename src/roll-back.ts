@@ -10,6 +10,7 @@
 import type { RollbackAnswer, RollbackReport } from './apps/typed/format/rollback.ts';
 import { isScriptoriumError, ScriptoriumError } from './base/errors.ts';
 import { checkArgument, integer, OBJECT, optionsCheck, required, rule } from './base/options.ts';
+import { lazily } from './base/shortage.ts';
 import { WORKER_ADDRESSES } from './net/rpc/option-rules.ts';
 import { firstCluster } from './net/rpc/status-queries.ts';
 import { openSecurity, TLS } from './net/security.ts';
@@ -52,7 +53,7 @@ const checkOptions = optionsCheck<RollbackOptions>({
 });
 const PLAN = rule('the result of planRollback', (plan) => Array.isArray(Object(plan).groups));
 /** Loaded on demand, because importing the package's root must not load any code from src/apps. */
-const typed = () => import('./apps/typed/client/rollback.ts');
+const typed = lazily(() => import('./apps/typed/client/rollback.ts'));
 /** Long enough for a failover. */
 const DEADLINE_MILLIS = 30_000;
 

@@ -7,6 +7,7 @@
 import { hostname } from 'node:os';
 import { silentLogger } from './base/log.ts';
 import { ANYTHING, BOOLEAN, checkArgument, integer, nested, OBJECT, optionsCheck, rule, TEXT } from './base/options.ts';
+import { lazily } from './base/shortage.ts';
 import { MAX_ID_LENGTH, MAX_SCRIBES } from './core/limits.ts';
 import { addressOf } from './net/address.ts';
 import type { BuiltInServiceFactory, LazyService } from './node/worker/built-in-service.ts';
@@ -17,11 +18,25 @@ import { contactsOf, readClusterFile } from './ops/operator/files/cluster-file.t
 import { MAX_RETENTION_DAYS } from './wire/configuration.ts';
 import { ANY_CLUSTER } from './wire/handshake.ts';
 
+const MODULES = {
+  typedServices: lazily(() => import('./apps/typed/server/services.ts')),
+  rollback: lazily(() => import('./apps/typed/rollback/service.ts')),
+  commands: lazily(() => import('./apps/typed/server/commands.ts')),
+  logs: lazily(() => import('./apps/logs/server/server.ts')),
+  archiver: lazily(() => import('./ops/archive/service/archiver.ts')),
+  worker: lazily(() => import('./node/worker/node.ts')),
+};
+
+/** @internal Imports all modules that a worker may ever need, so that no later shortage can make an import fail. */
+export async function importWorker(): Promise<void> {
+  for (const load of Object.values(MODULES)) await load();
+}
+
 const BUILT_IN_SERVICES: Readonly<Record<string, LazyService>> = {
-  queries: { load: async () => (await import('./apps/typed/server/services.ts')).queriesService },
-  rollback: { load: async () => (await import('./apps/typed/rollback/service.ts')).rollbackService },
-  timers: { load: async () => (await import('./apps/typed/server/services.ts')).timersService },
-  commands: { load: async () => (await import('./apps/typed/server/commands.ts')).commandsService },
+  queries: { load: async () => (await MODULES.typedServices()).queriesService },
+  rollback: { load: async () => (await MODULES.rollback()).rollbackService },
+  timers: { load: async () => (await MODULES.typedServices()).timersService },
+  commands: { load: async () => (await MODULES.commands()).commandsService },
 };
 
 /** All options of a worker, including the options of the built-in services. */
@@ -66,7 +81,7 @@ export async function checkArchiveOptions(options: ArchiveOptions | undefined): 
  * Otherwise it is loaded on demand, and runs only while the cluster's configuration names an archive.
  */
 async function archiveService(options: ArchiveOptions = {}): Promise<BuiltInServiceFactory | LazyService> {
-  const load = async () => await (await import('./ops/archive/service/archiver.ts')).archiverWith(options);
+  const load = async () => await (await MODULES.archiver()).archiverWith(options);
   if (Object.values(options).some((value) => value !== undefined)) return await load();
   return { load, isWanted: ({ archive }) => archive !== undefined };
 }
@@ -76,11 +91,11 @@ async function archiveService(options: ArchiveOptions = {}): Promise<BuiltInServ
  */
 export async function launchWorker(options: LaunchOptions, overrides?: WorkerOverrides): Promise<WorkerNode> {
   checkOptions(options);
-  const logs = { load: async () => (await import('./apps/logs/server/server.ts')).logsServiceWith(options.flushing) };
+  const logs = { load: async () => (await MODULES.logs()).logsServiceWith(options.flushing) };
   const services = { logs, ...BUILT_IN_SERVICES, archive: await archiveService(options.archive) };
   // Import the worker only when it is needed. A program that uses only the client also loads this file, through the
   // package's entry point. Such a program may be bundled, and the worker's thread pool fails to load in a bundle.
-  const { WorkerNode } = await import('./node/worker/node.ts');
+  const { WorkerNode } = await MODULES.worker();
   return await WorkerNode.launch(services, options, overrides);
 }
 

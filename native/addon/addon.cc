@@ -10,6 +10,7 @@
 //   addon_values.h   conversions between JavaScript and C++
 //   addon_task.h     runs slow work on Node's thread pool, and settles a promise (addon_promise.h)
 //   addon_loop.h     watches a file descriptor on Node's event loop
+#include <dlfcn.h>
 #include <fcntl.h>
 #include <malloc.h>
 #include <napi.h>
@@ -244,6 +245,26 @@ Napi::Value ReleaseFreedMemory(const Napi::CallbackInfo& info) {
   return Task::Start(info.Env(), TrimHeap, [](Napi::Env env) { return env.Undefined(); });
 }
 
+// JavaScript: limitOldGeneration(bytes). Lowers the limit of the calling thread's old generation to `bytes`, unless the
+// limit is lower already. V8 does that when a callback for a full heap is removed. Node-API has no such call, so V8's
+// methods are looked up in the running program, which keeps one binary fit for all versions of Node.js. Returns false
+// if the program does not export them.
+Napi::Value LimitOldGeneration(const Napi::CallbackInfo& info) {
+  using Callback = size_t (*)(void* data, size_t limit, size_t initial_limit);
+  static const auto isolate = reinterpret_cast<void* (*)()>(dlsym(RTLD_DEFAULT, "_ZN2v87Isolate10GetCurrentEv"));
+  static const auto add = reinterpret_cast<void (*)(void* isolate, Callback, void* data)>(
+      dlsym(RTLD_DEFAULT, "_ZN2v87Isolate24AddNearHeapLimitCallbackEPFmPvmmES1_"));
+  static const auto remove = reinterpret_cast<void (*)(void* isolate, Callback, size_t limit)>(
+      dlsym(RTLD_DEFAULT, "_ZN2v87Isolate27RemoveNearHeapLimitCallbackEPFmPvmmEm"));
+  const bool can = isolate != nullptr && add != nullptr && remove != nullptr && info[0].IsNumber();
+  if (can) {
+    const Callback keep_limit = [](void*, size_t limit, size_t) { return limit; };
+    add(isolate(), keep_limit, nullptr);
+    remove(isolate(), keep_limit, static_cast<size_t>(info[0].As<Napi::Number>().Int64Value()));
+  }
+  return Napi::Boolean::New(info.Env(), can);
+}
+
 Napi::Object Initialize(Napi::Env env, Napi::Object exports) {
   exports["NativeJournal"] = NativeJournal::Class(env);
   exports["NativeView"] = NativeView::Class(env);
@@ -264,6 +285,7 @@ Napi::Object Initialize(Napi::Env env, Napi::Object exports) {
   exports["holdMemory"] = Napi::Function::New<Hold>(env, "holdMemory");
   exports["releaseFreedMemory"] = Napi::Function::New<ReleaseFreedMemory>(env, "releaseFreedMemory");
   exports["releaseFreedMemorySync"] = Napi::Function::New<ReleaseFreedMemorySync>(env, "releaseFreedMemorySync");
+  exports["limitOldGeneration"] = Napi::Function::New<LimitOldGeneration>(env, "limitOldGeneration");
   exports["tcpCounts"] = Napi::Function::New<TcpCountsOf>(env, "tcpCounts");
   exports["inspect"] = Napi::Function::New<Inspect>(env, "inspect");
   return exports;

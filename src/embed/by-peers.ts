@@ -11,6 +11,7 @@
 import { setMaxListeners } from 'node:events';
 import { isIP } from 'node:net';
 import { hostname } from 'node:os';
+import { shown } from '../base/alarms/alarms.ts';
 import { LOST_QUORUM } from '../base/alarms/kinds.ts';
 import { periodicJob } from '../base/alarms/periodic-job.ts';
 import { nextChange } from '../base/changes.ts';
@@ -18,6 +19,7 @@ import { ScriptoriumError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { PeriodicTask } from '../base/periodic-task.ts';
 import { randomHex } from '../base/random.ts';
+import { retry } from '../base/shortage.ts';
 import { membersOf } from '../core/quorum.ts';
 import { addressOf, isAnyHost, isLoopback, splitAddress } from '../net/address.ts';
 import { serversAt } from '../net/name-lookup.ts';
@@ -364,7 +366,10 @@ export class Servers {
     if (scribe === null) return undefined;
     let own = given;
     while (own === undefined) {
-      const local = listen !== undefined && name.addresses.includes(listen) ? [listen] : localAmong(name.addresses);
+      const local =
+        listen !== undefined && name.addresses.includes(listen)
+          ? [listen]
+          : await this.#despiteShortage(async () => localAmong(name.addresses));
       const hint = `set ${names.address} to this node's own address`;
       if (local.length > 1)
         throw new ScriptoriumError('BAD_OPTION', `${names.peers}: this host has ${local.join(' and ')}; ${hint}`);
@@ -382,10 +387,15 @@ export class Servers {
     const { scribe, worker } = this.#plan;
     const { name } = this.#peering;
     const own = name === null ? given : await this.#follow(name, given);
-    if (scribe !== null) await this.#startScribe(scribe, own);
-    if (worker !== null) await this.#startWorker(worker);
+    if (scribe !== null) await this.#despiteShortage(() => this.#startScribe(scribe, own));
+    if (worker !== null) await this.#despiteShortage(() => this.#startWorker(worker));
     this.#proceed();
     this.#hasStarted = true;
+  }
+
+  /** Repeats a step of the start until a shortage has passed. `start` may have resolved, so no caller can. */
+  #despiteShortage<T>(step: () => Promise<T>): Promise<T> {
+    return retry(step, (cause) => this.#peering.waiter.pause(`the start is held up by a shortage: ${shown(cause)}`));
   }
 
   /** Call this between the steps of the start. Marks any wait for peers as over, and throws if the node was stopped. */
@@ -396,7 +406,7 @@ export class Servers {
 
   async #startScribe(role: ScribeRole, given: Peer | undefined): Promise<void> {
     const at = listenOf(this.#plan, given?.address ?? '127.0.0.1:0');
-    this.#port = await openSharedPort(at);
+    this.#port ??= await openSharedPort(at);
     const listen = { ...at, port: this.#port.port, share: this.#port.scribe };
     const own = given ?? { scribeId: FIRST, address: addressOf(listen.host, listen.port) };
     this.address = own.address;

@@ -1,8 +1,10 @@
 /** The implementation of `startNode`: checks the options, bundles the state machine, and starts the node's thread. */
+
 import { ScriptoriumError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
 import { checkArgument, LOGGER, OBJECT } from '../base/options.ts';
 import { checkServerRuntime } from '../base/runtime.ts';
+import { retry, throwIfShortage } from '../base/shortage.ts';
 import { stderrLogger } from './channel/output.ts';
 import { sourceOf } from './machine-source.ts';
 import { EmbeddedNode } from './node.ts';
@@ -22,10 +24,17 @@ export async function launch(options: NodeOptions): Promise<EmbeddedNode> {
   const source = machine === undefined ? null : await sourceOf(machine, secrets, machineSettings);
   checkServerRuntime();
   const log = detached(logger ?? stderrLogger(settings.address));
-  const thread = new NodeThread(settings, source, log);
-  const node = new EmbeddedNode(thread, log);
-  await thread.started;
-  return node;
+  // Each attempt has a new thread, because a thread never repeats an import that has failed.
+  const attempt = async (): Promise<EmbeddedNode> => {
+    const thread = new NodeThread(settings, source, log);
+    const node = new EmbeddedNode(thread, log);
+    await thread.started;
+    return node;
+  };
+  return await retry(attempt).catch((cause: unknown) => {
+    throwIfShortage('the node cannot be started', cause);
+    throw cause;
+  });
 }
 
 /**

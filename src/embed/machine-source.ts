@@ -1,9 +1,13 @@
 /** Turns the option `machine` of `startNode` into plain data, from which the node's thread can load the machine. */
+
 import { NAMED_LOGS } from '../apps/logs/module.ts';
 import { ScriptoriumError } from '../base/errors.ts';
 import { encodeSettings } from '../base/machine-settings.ts';
+import { lazily, retry } from '../base/shortage.ts';
 import type { Bundle } from '../node/machine/code.ts';
 import type { MachineOptions } from '../node/machine/host.ts';
+
+const importRelease = lazily(() => import('../apps/typed/release/release.ts'));
 
 /** A state machine's options and its code. If `bundle` is absent, the worker loads or bundles the module itself. */
 export type MachineSource = MachineOptions & { readonly bundle?: Bundle };
@@ -28,7 +32,7 @@ export async function sourceOf(machine: unknown, secrets?: unknown, settings?: u
   if (options.name === NAMED_LOGS.name && options.version === NAMED_LOGS.version)
     return { ...options, module: NAMED_LOGS.module };
   if (options.version !== undefined && options.module instanceof URL) return options;
-  const { releaseOf } = await import('../apps/typed/release/release.ts');
+  const { releaseOf } = await retry(importRelease);
   const release = await releaseOf(options.module, settings);
   const spellings = [secrets].flat().flatMap(spellingsOf);
   if (spellings.some((text) => release.bundle.settings?.includes(text)))

@@ -1,12 +1,18 @@
 /** The public function `startNode`. The node's code (launch.ts) is imported on the first call, to keep imports fast. */
+
 import type { MachineType } from '../apps/typed/client/machine-client.ts';
 import type { SettingsOf, SettingsOption } from '../apps/typed/format/definition.ts';
 import type { Logger } from '../base/log.ts';
+import { lazily, retry } from '../base/shortage.ts';
 import type { MachineOptions } from '../node/machine/host.ts';
 import type { BuiltMachine } from '../node/machine/programs/built-machine.ts';
 import { installedFile } from './installed.ts';
 import type { EmbeddedNode } from './node.ts';
 import type { NodeSettings } from './servers.ts';
+
+// This import is hidden from bundlers on purpose. A node must run from the package's installed files, because its
+// threads load those files.
+const importLaunch = lazily(() => import(/* webpackIgnore: true */ installedFile('embed/launch.js').href));
 
 /** Options of `startNode`. */
 export interface NodeOptions<Of extends MachineType = MachineType> extends Omit<NodeSettings, 'machine'> {
@@ -46,14 +52,12 @@ export interface NodeOptions<Of extends MachineType = MachineType> extends Omit<
  * @example
  *   const node = await startNode({ directory: 'data', address: '127.0.0.1:7100', machine });
  *   await node.commands.hold({ seat: 'A1', user: 'ada' });
- * @throws BAD_OPTION, PORT_IN_USE, ADDRESS_UNAVAILABLE, LOCKED, NOT_BUILT; STATE_MACHINE_FAILED if the module cannot be
- * bundled. Later failures are emitted as the node's event `error`.
+ * @throws BAD_OPTION, PORT_IN_USE, ADDRESS_UNAVAILABLE, LOCKED, NOT_BUILT, RESOURCE_EXHAUSTED; STATE_MACHINE_FAILED if
+ * the module cannot be bundled. Later failures are emitted as the node's event `error`.
  */
 export async function startNode<Of extends MachineType = MachineType>(
   options: NodeOptions<Of> & SettingsOption<NoInfer<Of>>,
 ): Promise<EmbeddedNode<Of>> {
-  // This import is hidden from bundlers on purpose. A node must run from the package's installed files, because its
-  // threads load those files.
-  const { launch } = await import(/* webpackIgnore: true */ installedFile('embed/launch.js').href);
+  const { launch } = await retry(importLaunch);
   return await launch(options);
 }

@@ -2,13 +2,16 @@
  * The entry point of the node's thread. An embedded node runs its scribe and its worker in this thread, so that a busy
  * application delays neither. node-thread.ts starts this thread, and holds the other end of `port`.
  */
+
 import { setEnvironmentData, workerData } from 'node:worker_threads';
 import { shown } from '../base/alarms/alarms.ts';
 import { systemClock } from '../base/clock.ts';
-import type { Bundle } from '../node/machine/code.ts';
+import { causeOfImport } from '../base/shortage.ts';
+import { type Bundle, runtimeOf } from '../node/machine/code.ts';
 import { MachineHost, type MachineOptions } from '../node/machine/host.ts';
 import { SHARES_PROCESS } from '../node/machine/memory/process-memory.ts';
 import { CodeLibrary } from '../node/machine/programs/library.ts';
+import { importWorker } from '../start-worker.ts';
 import { Callee } from './callee.ts';
 import { encodeError } from './channel/errors.ts';
 import { type Frame, isFrame } from './channel/frames.ts';
@@ -29,6 +32,11 @@ const end = (): void => void systemClock.soon(() => process.exit());
 async function start(): Promise<Servers> {
   if (source === null) return startServers(settings, { log });
   const { bundle, module, ...machine } = source;
+  // The worker may start much later, when its peers have answered. If an import failed then, the node would be lost.
+  // If an import fails now, `startNode` tries again in a new thread.
+  await importWorker();
+  if (bundle !== undefined) await runtimeOf(bundle);
+  if (settings.archive !== undefined) await import('../ops/bootstrap/earlier-clusters.ts');
   if (bundle !== undefined) await checkSettings({ ...machine, module: new URL(module) }, bundle);
   const mayDeploy = machine.version === undefined && restartsAlone(settings);
   const servers = await startServers(
@@ -79,6 +87,6 @@ function serve(servers: Servers): void {
 
 setEnvironmentData(SHARES_PROCESS, true);
 start().then(serve, (error: unknown) => {
-  fail(error);
+  fail(causeOfImport(error));
   end();
 });

@@ -31,12 +31,15 @@ export function descriptorBudget(port: 'links' | 'protocol' | 'admin', wanted: n
   return Math.min(wanted, Math.max(MIN_CONNECTIONS, Math.floor(free * SHARES[port])));
 }
 
-/** Returns the limit on this process's file descriptors, or infinity if the limit cannot be read. */
+let knownLimit = Number.POSITIVE_INFINITY;
+
+/** Returns the limit on this process's file descriptors, or infinity if the limit has never been readable. */
 export function descriptorLimit(): number {
   try {
     const limit = /^Max open files\s+(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1'))?.[1];
-    return limit === undefined ? Number.POSITIVE_INFINITY : Number(limit);
+    knownLimit = limit === undefined ? Number.POSITIVE_INFINITY : Number(limit);
   } catch {
-    return Number.POSITIVE_INFINITY;
+    // Reading the limit needs a descriptor, so it fails just when the limit matters most.
   }
+  return knownLimit;
 }

@@ -1,6 +1,8 @@
 /** Makes a TCP server listen, with clear errors. Also checks that a server without certificates is not exposed. */
+
 import type { AddressInfo, Server } from 'node:net';
 import { type ErrorCode, ScriptoriumError } from '../base/errors.ts';
+import { isShortage } from '../base/shortage.ts';
 import { addressOf, isLoopback } from './address.ts';
 import type { Security } from './security.ts';
 
@@ -18,13 +20,14 @@ export function checkHost(host: string, what: string, { credentials, insecure }:
 }
 
 function codeOf({ code, syscall }: NodeJS.ErrnoException): ErrorCode {
+  if (isShortage(code)) return 'RESOURCE_EXHAUSTED';
   if (code === 'EADDRINUSE') return 'PORT_IN_USE';
   return code === 'EADDRNOTAVAIL' || syscall === 'getaddrinfo' ? 'ADDRESS_UNAVAILABLE' : 'BAD_OPTION';
 }
 
 /**
  * Makes `server` listen, and resolves with its port. Port 0 picks a free port. Rejects with PORT_IN_USE,
- * ADDRESS_UNAVAILABLE or BAD_OPTION.
+ * ADDRESS_UNAVAILABLE, RESOURCE_EXHAUSTED or BAD_OPTION.
  */
 export function listen(server: Server, host: string, port: number): Promise<number> {
   return new Promise((resolve, reject) => {

@@ -12,10 +12,12 @@
  * - read-only-log.ts reads a directory while another process writes to it.
  * - journal-tools.ts inspects and repairs a directory.
  */
+
 import { mkdir, realpath } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 import { BOOLEAN, checkArgument, FUNCTION, integer, NUMBER, optionsCheck, required, TEXT } from '../base/options.ts';
+import { retry } from '../base/shortage.ts';
 import { syncFolderIfSupported } from './blobs/new-file.ts';
 import { codeOf, making } from './file-errors.ts';
 import { Journal } from './journal.ts';
@@ -29,7 +31,6 @@ import {
 } from './journal-types.ts';
 import { asUserSees, isHidden, LOG_NUMBER, visibleLogs } from './log-snapshots.ts';
 import { ReadOnlyLog } from './read-only-log.ts';
-import { retry } from './retry.ts';
 import { SnapshotHeadroom } from './snapshot-headroom.ts';
 import { discardUnfinished, LogCountLimit, Sublog } from './sublog.ts';
 import { TickCommit } from './tick-commit.ts';

@@ -1,5 +1,7 @@
 /** Converts errors of the file system to a ScriptoriumError that tells the user what is wrong. */
+
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
+import { exhausted, isShortage } from '../base/shortage.ts';
 
 const MEANINGS: Readonly<Record<string, readonly [ErrorCode, string]>> = {
   ENOENT: ['BAD_OPTION', 'its parent directory does not exist'],
@@ -26,10 +28,11 @@ export function cannotMake(path: string, cause: unknown): ScriptoriumError {
 export const making = <T>(path: string, work: Promise<T>): Promise<T> =>
   work.catch((cause: unknown) => Promise.reject(cannotMake(path, cause)));
 
-export const cannotRead = (what: string, cause: unknown): ScriptoriumError =>
-  isScriptoriumError(cause)
-    ? cause
-    : new ScriptoriumError('IO_ERROR', `cannot read ${what}: ${(cause as Error).message}`, { cause });
+export function cannotRead(what: string, cause: unknown): ScriptoriumError {
+  if (isScriptoriumError(cause)) return cause;
+  if (isShortage(cause)) return exhausted(`${what} cannot be read`, cause);
+  return new ScriptoriumError('IO_ERROR', `cannot read ${what}: ${(cause as Error).message}`, { cause });
+}
 
 /** Returns the `code` of a system error or a ScriptoriumError, or an empty string if the error has none. */
 export const codeOf = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? '';

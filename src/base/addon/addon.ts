@@ -220,6 +220,8 @@ interface Addon {
   holdMemory(): number;
   releaseFreedMemory(): Promise<void>;
   releaseFreedMemorySync(): void;
+  /** Lowers the limit of this thread's old generation, if it is higher. Returns false if V8 cannot be reached. */
+  limitOldGeneration(bytes: number): boolean;
   bootMillis(): number;
   tcpCounts(descriptor: number): TcpCounts | null;
 }

@@ -3,11 +3,13 @@
  * otherwise takes the prebuilt binary for this system from `prebuilds/`. This file adds two things: it detects
  * environments in which no binary can load, and it tells the user how to fix a failure.
  */
+
 import { existsSync } from 'node:fs';
 // Imported under another name, because bundlers often prepend their own `import { createRequire }`, which would clash.
 import { createRequire as requireFrom } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import { ScriptoriumError } from '../errors.ts';
+import { retrySync, throwIfShortage } from '../shortage.ts';
 
 interface DenoGlobal {
   readonly Deno?: { readonly permissions: { querySync(wanted: { name: string }): { state: string } } };
@@ -35,8 +37,9 @@ export function loadBinary(): unknown {
   try {
     // Load with `require` instead of a static import, so that a bundler leaves node-gyp-build out of a client's bundle.
     const require = requireFrom(import.meta.url);
-    return require('./node-gyp-build.cjs');
+    return retrySync(() => require('./node-gyp-build.cjs'));
   } catch (cause) {
+    throwIfShortage('the native journal cannot be loaded', cause);
     const reason = cause instanceof Error ? cause.message.split('\n')[0] : cause;
     const system = `${process.platform}-${process.arch}`;
     throw new ScriptoriumError('NOT_BUILT', `no native journal for ${system}: ${remedy()} (${reason})`, { cause });

@@ -6,11 +6,13 @@
  * streams.ts serves Durable Streams, and registry.ts serves prom-client. Admin pages and metrics are produced in the
  * node's thread, by requests.ts.
  */
+
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { FAILED_REQUEST, SHOWN_MILLIS } from '../../apps/streams/http/calls.ts';
 import { ROOT } from '../../apps/streams/paths.ts';
 import { type Alarms, shown } from '../../base/alarms/alarms.ts';
 import { checkArgument, withMethods } from '../../base/options.ts';
+import { lazily } from '../../base/shortage.ts';
 import type { CallOptions, LogService } from '../../node/client/log-service.ts';
 import { PAGES, type Page, PROBES, plain } from '../../ops/admin/page.ts';
 import { fromFetch, fromNode, type Incoming } from './incoming.ts';
@@ -28,6 +30,11 @@ import { Registration } from './registry.ts';
 import type { HandlerRequests } from './requests.ts';
 import type { MountedStreams } from './streams.ts';
 
+// These modules are imported as soon as a handler is made. The first request is a bad moment, because it may be part of
+// a burst of connections that uses up the descriptors. If the early import is refused, a request tries again.
+const importListener = lazily(() => import('../../net/fetch-listener.ts'));
+const importStreams = lazily(() => import('./streams.ts'));
+
 const REGISTRY = withMethods('a Registry of prom-client', 'registerMetric', 'getSingleMetric', 'removeSingleMetric');
 const NOT_FOUND = plain(
   404,
@@ -40,12 +47,9 @@ function send({ head, responder }: Incoming, { code, headers, body }: Page): voi
   responder.respond(code, headers, head.method === 'HEAD' ? null : body, false);
 }
 
-/**
- * Returns a listener for `node:http`. fetch-listener.ts is imported on demand, because an application that uses only
- * `handler.fetch` does not need it.
- */
+/** Returns a listener for `node:http`. */
 async function nodeListener(handle: (incoming: Incoming) => void) {
-  const { fetchListener } = await import('../../net/fetch-listener.ts');
+  const { fetchListener } = await importListener();
   return fetchListener(
     (converted, request, response) =>
       new Promise((resolve) => handle(fromNode(converted, resolve, new NodeConnection(request, response)))),
@@ -88,6 +92,7 @@ export class Handlers {
 
   admin(options: AdminHandlerOptions): HttpHandler {
     checkAdminOptions(options);
+    this.#thread.request('importPages', null).catch(() => {});
     const owns = (path: string): boolean => (options.allow === undefined ? PROBES : PAGES).includes(path);
     return this.#handler(options, owns, async (incoming, path) => {
       const isAllowed = async (): Promise<boolean> => (await options.allow?.(incoming.request)) === true;
@@ -116,6 +121,7 @@ export class Handlers {
 
   streams(options: StreamsHandlerOptions): HttpHandler {
     checkStreamsOptions(options);
+    importStreams().catch(() => {});
     const owns = (path: string): boolean => path.startsWith(ROOT);
     return this.#handler(options, owns, async (incoming, path) =>
       (this.#streams ?? (await this.#loadStreams())).serve(incoming, path, options),
@@ -123,7 +129,7 @@ export class Handlers {
   }
 
   async #loadStreams(): Promise<MountedStreams> {
-    const { MountedStreams } = await import('./streams.ts');
+    const { MountedStreams } = await importStreams();
     if (this.#streams !== null) return this.#streams;
     const hasLogs = (signal: AbortSignal) => this.#thread.request('hasLogs', null, { signal });
     this.#streams = new MountedStreams({ service: this.#service, raise: this.#raiseAlarm, hasLogs });
@@ -162,6 +168,7 @@ export class Handlers {
           send(incoming, FAILED);
         });
     };
+    importListener().catch(() => {});
     let loading: ReturnType<typeof nodeListener> | undefined;
     const handleNode = (request: IncomingMessage, response: ServerResponse, next?: () => void): void => {
       const [path = ''] = (request.url ?? '').split('?', 1);
@@ -173,6 +180,7 @@ export class Handlers {
       loading
         .then((listener) => listener(request, response))
         .catch((cause: unknown) => {
+          loading = undefined;
           failed(cause);
           response.destroy();
         });

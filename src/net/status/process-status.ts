@@ -42,7 +42,7 @@ export interface HostStatus {
   } | null;
 }
 
-function descriptors(): HostStatus['descriptors'] {
+export function descriptors(): HostStatus['descriptors'] {
   const limit = descriptorLimit();
   if (limit === Number.POSITIVE_INFINITY) return null;
   try {

@@ -71,6 +71,9 @@ export function processorTimes(): ProcessTimes['processors'] {
   return sums;
 }
 
+/** Returns the resident memory of the process, or 0 while there is no descriptor with which to read it. */
+export const processBytes = (): number => orElse(0, process.memoryUsage.rss);
+
 export function processTimes(): ProcessTimes {
   const own = orElse('', () => basename(readlinkSync('/proc/thread-self')));
   const threads = orElse([], () => readdirSync('/proc/self/task')).flatMap((id) => {
@@ -79,6 +82,6 @@ export function processTimes(): ProcessTimes {
     const name = id === own ? THREAD_NAMES.own : textOf(`self/task/${id}/comm`).trim();
     return { id: Number(id), name, runMillis: runNanos / 1e6, waitMillis: waitNanos / 1e6 };
   });
-  const residentBytes = orElse(0, process.memoryUsage.rss);
+  const residentBytes = processBytes();
   return { nowMillis: systemClock.now(), processors: processorTimes(), residentBytes, threads };
 }

@@ -25,6 +25,7 @@ import { ScriptoriumError } from '../../base/errors.ts';
 import { followFiles, timesOf } from '../../base/follow-files.ts';
 import type { Logger } from '../../base/log.ts';
 import { random } from '../../base/random.ts';
+import { throwIfShortage } from '../../base/shortage.ts';
 import { type CertifiedName, isRealm, nameIn, uriOf } from './certified-name.ts';
 import { certificatesIn, isSignedBy, secretIdOf, serialOf, serialsIn } from './signatures.ts';
 
@@ -490,6 +491,7 @@ const filesIn = (directory: string): readonly string[] =>
 async function read(directory: string): Promise<Material> {
   const load = (file: string): Promise<string> =>
     readFile(join(directory, file), 'utf8').catch((cause: Error) => {
+      throwIfShortage(`${join(directory, file)} cannot be read`, cause);
       throw bad(`cannot read ${join(directory, file)}: ${cause.message}`, cause);
     });
   // Read the files in sequence, so that the error always names the same file if several are missing.
@@ -498,6 +500,7 @@ async function read(directory: string): Promise<Material> {
   const bundle = await load('ca.crt');
   const revoked = await readFile(join(directory, REVOKED), 'utf8').catch((cause: NodeJS.ErrnoException) => {
     if (cause.code === 'ENOENT') return '';
+    throwIfShortage(`${join(directory, REVOKED)} cannot be read`, cause);
     throw bad(`cannot read ${join(directory, REVOKED)}: ${cause.message}`, cause);
   });
   const isOptional = existsSync(join(directory, OPTIONAL));

@@ -16,6 +16,7 @@ import { systemClock } from '../../base/clock.ts';
 import { type ErrorCode, ScriptoriumError } from '../../base/errors.ts';
 import { ANYTHING, BOOLEAN, optionsCheck, required, rule } from '../../base/options.ts';
 import { random } from '../../base/random.ts';
+import { lazily } from '../../base/shortage.ts';
 import type { MembershipChange } from '../../core/membership.ts';
 import { workerAt } from '../../net/address.ts';
 import { callerKey } from '../../net/links/client-limits.ts';
@@ -122,6 +123,8 @@ const framePool = new BufferPool(8 * 1024 * 1024);
 const WRONG_WORKER_CODES: ReadonlySet<ErrorCode> = new Set(['NOT_LEADER', 'NO_LEADER', 'NO_QUORUM', 'HALTED']);
 const CHANGE_DEADLINE_MILLIS = 60_000;
 
+const importBySecret = lazily(() => import('./by-secret.ts'));
+
 const checkOptions = optionsCheck<ClientOptions>({
   workers: required(WORKER_ADDRESSES),
   discover: BOOLEAN,
@@ -204,7 +207,7 @@ export class Client implements LogService {
     const opened =
       secret === undefined
         ? await openSecurity(tls)
-        : await (await import('./by-secret.ts')).openSecret(secret, clusterId, previousSecret);
+        : await (await importBySecret()).openSecret(secret, clusterId, previousSecret);
     const security = { isApplication: true, ...opened.security };
     try {
       if (clusterId !== undefined && clusterId !== ANY_CLUSTER) security.credentials?.checkCluster(clusterId);

@@ -9,6 +9,7 @@ import { basename, dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { restoreNonBlocking } from '../../base/line-output.ts';
+import { retry, throwIfShortage } from '../../base/shortage.ts';
 import { type Bundle, HOST_REQUIRE, hashOf, isOwnPackage, type NativePackage, NOWHERE, runtimeOf } from './code.ts';
 import { isBuiltModule, printBuiltModule, readBuiltModule } from './programs/built-machine.ts';
 import { type Esbuild, privateEsbuild } from './programs/esbuild.ts';
@@ -39,8 +40,8 @@ export async function bundleModule(module: URL, onPath?: (path: string) => void)
   try {
     const entry = realpathSync(fileURLToPath(module));
     directory = dirname(entry);
-    if (await isBuiltModule(entry)) return await readBuiltModule(entry);
-    return await bundleSource(entry, onPath).catch((error: unknown) => {
+    if (await retry(() => isBuiltModule(entry))) return await retry(() => readBuiltModule(entry));
+    return await retry(() => bundleSource(entry, onPath)).catch((error: unknown) => {
       // Bundling often fails because the module is a whole application. In that case, tell the user to move the state
       // machine to its own module, which helps more than the bundler's error.
       if (!(error instanceof ScriptoriumError)) checkOwnModule(entry, readFileSync(entry, 'utf8'));
@@ -48,13 +49,14 @@ export async function bundleModule(module: URL, onPath?: (path: string) => void)
     });
   } catch (cause) {
     if (cause instanceof ScriptoriumError) throw cause;
+    throwIfShortage(`the state machine ${module.href} cannot be bundled`, cause);
     const message = `the state machine ${module.href} cannot be loaded: ${reasonOf(cause, directory)}`;
     throw new ScriptoriumError('STATE_MACHINE_FAILED', message, { outcome: 'not-executed', cause });
   }
 }
 
 async function bundleSource(entry: string, onPath?: (path: string) => void): Promise<Bundle> {
-  const esbuild = privateEsbuild();
+  const esbuild = await privateEsbuild();
   try {
     const directory = dirname(entry);
     const packages = new Map<string, NativePackage>();
@@ -120,7 +122,7 @@ async function joinFiles(
 
 /** Converts a bundle to CommonJS. Returns null if that is impossible, because the bundle has a top-level `await`. */
 export async function asCommonJs({ text }: Bundle): Promise<string | null> {
-  const esbuild = privateEsbuild();
+  const esbuild = await privateEsbuild();
   try {
     return (await esbuild.transform(text, { format: 'cjs', supported: { 'dynamic-import': false } })).code;
   } catch {

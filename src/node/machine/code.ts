@@ -3,7 +3,9 @@
  * workers apply each entry with the same code. User code is a bundle. The built-in state machines, such as named logs,
  * are not bundled, and have a version number in place of a hash.
  */
+
 import { createHash } from 'node:crypto';
+import { lazily } from '../../base/shortage.ts';
 import { ANY_HASH, type CodeUpgrade, type MachineCode } from '../../core/types.ts';
 
 const HEX_DIGITS = 32;
@@ -97,11 +99,16 @@ export interface DryRunOutcome {
   readonly checksum: number;
 }
 
+/** The entry points that have been imported. */
+const entryPoints = new Map<string, () => Promise<{ MACHINE_RUNTIME?: MachineRuntime }>>();
+
 /** Returns the runtime that a bundle runs on, or null if it has none. Loads only entry points that the bundle uses. */
 export async function runtimeOf(program: Program | Pick<Bundle, 'text'>): Promise<MachineRuntime | null> {
   if (!('text' in program)) return null;
   for (const [, specifier = ''] of program.text.matchAll(/require\("(scriptorium\/\w+)"\)/g)) {
-    const { MACHINE_RUNTIME: runtime } = await import(/* webpackIgnore: true */ specifier);
+    const load = entryPoints.get(specifier) ?? lazily(() => import(/* webpackIgnore: true */ specifier));
+    const { MACHINE_RUNTIME: runtime } = await load();
+    entryPoints.set(specifier, load);
     if (runtime?.recognizes(program.text) === true) return runtime;
   }
   return null;

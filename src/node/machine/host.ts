@@ -19,6 +19,7 @@
 import type { MessagePort, ResourceLimits } from 'node:worker_threads';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { decodeSettings, type MachineSettings } from '../../base/machine-settings.ts';
+import { exhausted, isShortage, throwIfShortage } from '../../base/shortage.ts';
 import { assert } from '../../core/assert.ts';
 import {
   type CodeUpgrade,
@@ -183,7 +184,7 @@ export class MachineHost {
     this.library = library;
     this.#loaded = library.own;
     this.#crashes = crashes;
-    this.#thread = new MachineThread({
+    this.#thread = startThread({
       ...options,
       gauge: this.#gauge,
       isCopy: options.isCopy === true,
@@ -202,7 +203,7 @@ export class MachineHost {
 
   /**
    * Starts a thread and loads the state machine. Rejects with BAD_OPTION if the module exports no state machine, and
-   * with STATE_MACHINE_FAILED if loading fails.
+   * with STATE_MACHINE_FAILED or RESOURCE_EXHAUSTED if loading fails.
    */
   static async start(options: MachineHostOptions, crashes = new CrashHistory()): Promise<MachineHost> {
     return await new MachineHost(options, options.library ?? (await CodeLibrary.open(options)), crashes).loaded();
@@ -394,7 +395,7 @@ export class MachineHost {
 
   /**
    * Loads a new instance of `code` and passes the current state to it, even if the same code already runs. Rejects with
-   * CODE_MISSING or STATE_MACHINE_FAILED.
+   * CODE_MISSING, RESOURCE_EXHAUSTED or STATE_MACHINE_FAILED.
    * @param isFirst - True if no command has been applied yet. The new instance then keeps its own initial state.
    */
   async replace(code: MachineCode, index: number, isFirst = false): Promise<void> {
@@ -405,6 +406,8 @@ export class MachineHost {
     const outcome = await this.#run({ kind: 'codeUpgrade', run: this.#nextRun++, index, ...loading });
     const { refusal, name, canSnapshot, requiredServices } = outcome as LoadOutcome;
     if (areOtherMachines(name, this.#name)) throw logIsForOtherMachine(String(name), this.machineName);
+    // After a shortage, the code is not to blame. But this thread may never load it, so the caller needs a new host.
+    throwIfShortage(`${describeCode(code)} cannot be loaded`, refusal);
     if (refusal !== null)
       throw new ScriptoriumError('CODE_MISSING', `${describeCode(code)} cannot be loaded here: ${refusal}`);
     this.#canSnapshot = canSnapshot;
@@ -571,10 +574,11 @@ export class MachineHost {
 
   async #cannotLoad(code: ErrorCode, reason: string): Promise<void> {
     // Name the file and not the module's URL, because for a built machine no file exists at that URL.
+    const what = `the state machine ${this.library.own.file} cannot be loaded`;
     this.#close(
-      new ScriptoriumError(code, `the state machine ${this.library.own.file} cannot be loaded: ${reason}`, {
-        outcome: 'not-executed',
-      }),
+      isShortage(reason)
+        ? exhausted(what, reason)
+        : new ScriptoriumError(code, `${what}: ${reason}`, { outcome: 'not-executed' }),
     );
     await this.#thread.stop();
   }
@@ -591,8 +595,6 @@ export class MachineHost {
     const error = new ScriptoriumError('STATE_MACHINE_FAILED', message, { cause });
     this.#crash = error;
     this.#close(error);
-    // The thread belongs to a pool of size one (machine-thread.ts). Unless it is stopped, the pool would start a
-    // replacement thread and keep it running.
     void this.#thread.stop();
     for (const listener of this.#crashListeners) listener(error);
   }
@@ -610,7 +612,7 @@ export class MachineHost {
       return 'during a query';
     }
     const at = task?.kind === 'codeUpgrade' ? task.index : task?.kind === 'apply' ? (place?.at ?? 0) : 0;
-    if (!(cause instanceof SourceFailed)) this.#crashes.ofLog(at === 0 ? null : at);
+    if (!(cause instanceof SourceFailed) && !isShortage(cause)) this.#crashes.ofLog(at === 0 ? null : at);
     if (task === undefined) return `after index ${this.#appliedIndex}`;
     return task.kind === 'apply' ? `at index ${place?.at}` : `in ${task.kind}`;
   }
@@ -620,6 +622,15 @@ export class MachineHost {
     this.#runWatchdog.stop();
     this.#loadWatchdog.stop();
     for (const run of this.#pending.splice(0)) run.reject(error);
+  }
+}
+
+function startThread(options: MachineThreadOptions): MachineThread {
+  try {
+    return new MachineThread(options);
+  } catch (cause) {
+    throwIfShortage("the state machine's thread cannot be started", cause);
+    throw cause;
   }
 }
 

@@ -1,6 +1,6 @@
 /**
  * Starts and stops the state machine's thread for `MachineHost`. The thread belongs to a pool (piscina) of size one.
- * The pool silently replaces a dead thread, but the state is then lost, so this class reports each death. The pool runs
+ * A dead thread is not replaced, because its state is lost. This class reports the death instead. The pool runs
  * only one job, which hands the thread a message port. All tasks for the state machine then go through that port, in
  * order, and not through the pool.
  */
@@ -28,7 +28,7 @@ export interface MachineThreadOptions {
   /** Flags of Node.js for the thread. Default: those of the process. */
   readonly execArgv?: readonly string[] | undefined;
   replied(reply: Reply): void;
-  /** Called when the thread has died and its state is lost. The thread pool is already starting a new thread. */
+  /** Called when the thread has died and its state is lost. */
   died(cause: unknown): void;
 }
 
@@ -41,7 +41,7 @@ export class MachineThread {
 
   constructor({ gauge, isCopy, resourceLimits, execArgv, replied, died }: MachineThreadOptions) {
     this.#gauge = gauge;
-    if (isCopy) copies.add(this);
+    const sent = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
     this.#pool = new Piscina({
       filename: new URL('./thread.js', import.meta.url).href,
       minThreads: 1,
@@ -51,8 +51,8 @@ export class MachineThread {
       ...(execArgv && { execArgv: [...execArgv] }),
       resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MEBIBYTES, ...resourceLimits },
     });
+    if (isCopy) copies.add(this);
     const { port1: port, port2 } = new MessageChannel();
-    const sent = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
     this.#mailbox = { port, sent };
     port.on('message', replied);
     // When the thread dies, the port closes before the pool reports the death. Keep the process alive until the report.
@@ -67,7 +67,11 @@ export class MachineThread {
       died(cause);
     };
     this.#pool.on('workerCreate', () => this.#watch());
-    this.#pool.on('workerDestroy', () => report(this.#cause));
+    this.#pool.on('workerDestroy', () => {
+      // Keep the pool from starting another thread. If that start failed, the pool would throw an uncaught exception.
+      this.#pool.options.minThreads = 0;
+      report(this.#cause);
+    });
     this.#pool.on('error', () => {}); // ignored: the 'workerDestroy' handler reports why a thread died
     this.#pool.run({ port: port2, sent } satisfies Mailbox, { transferList: [port2] }).catch(report);
   }

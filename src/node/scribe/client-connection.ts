@@ -5,6 +5,7 @@
  */
 
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
+import { isShortage } from '../../base/shortage.ts';
 import type { Link, LinkHandlers } from '../../net/links/transport/transport.ts';
 import type { Usage } from '../../net/rpc/probes.ts';
 import { answerRequests } from '../../net/rpc/serve.ts';
@@ -50,7 +51,9 @@ export function openClientConnection(link: Link, backend: ScribeBackend, protoco
   const refuse = (request: number, error: unknown): void => {
     const typed = isScriptoriumError(error)
       ? error
-      : new ScriptoriumError('IO_ERROR', String(error), { outcome: 'unknown' });
+      : new ScriptoriumError(isShortage(error) ? 'RESOURCE_EXHAUSTED' : 'IO_ERROR', String(error), {
+          outcome: 'unknown',
+        });
     const { code, outcome, message } = typed;
     answer({ kind: 'failure', request, code, outcome, message, leader: null });
   };

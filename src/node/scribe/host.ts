@@ -13,6 +13,7 @@
 import type { Alarm } from '../../base/alarms/alarms.ts';
 import { systemClock } from '../../base/clock.ts';
 import { type Logger, silentLogger } from '../../base/log.ts';
+import { retry } from '../../base/shortage.ts';
 import { onAssertionFailure } from '../../core/assert.ts';
 import { scribeTiming } from '../../core/timing.ts';
 import { addressOf } from '../../net/address.ts';
@@ -27,7 +28,6 @@ import { BlobDisk } from '../../storage/blobs/blob-files.ts';
 import { assertUncut } from '../../storage/cut-mark.ts';
 import { deviceOf } from '../../storage/device.ts';
 import { Journal, type JournalIdentity, type JournalOptions, type RecoveryReport } from '../../storage/journal.ts';
-import { retry } from '../../storage/retry.ts';
 import { assertFinished } from '../../storage/unfinished-restore.ts';
 import type { DiskRequests } from './client-connection.ts';
 import { DiskBudget, FreeSpaceMeter } from './disk-budget.ts';

@@ -3,11 +3,13 @@
  * if all scribes restart at new addresses, no worker can find them. Each scribe then reads this file, and connects to
  * the workers itself (worker-search.ts).
  */
+
 import { readFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Alarms } from '../../base/alarms/alarms.ts';
 import { FAILING_JOB } from '../../base/alarms/kinds.ts';
+import { throwIfShortage } from '../../base/shortage.ts';
 import { SERVER_ADDRESS_PATTERN } from '../../wire/fields.ts';
 
 export const MAX_KNOWN_WORKERS = 16;
@@ -52,7 +54,8 @@ function read(file: string): readonly string[] {
   try {
     const lines = readFileSync(file, 'utf8').split('\n');
     return lines.filter((line) => SERVER_ADDRESS_PATTERN.test(line)).slice(0, MAX_KNOWN_WORKERS);
-  } catch {
+  } catch (cause) {
+    throwIfShortage(`${file} cannot be read`, cause);
     return [];
   }
 }

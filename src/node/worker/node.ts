@@ -23,12 +23,14 @@
  */
 
 import { Alarms } from '../../base/alarms/alarms.ts';
-import { type Clock, systemClock } from '../../base/clock.ts';
+import { FAILING_JOB } from '../../base/alarms/kinds.ts';
+import { type Clock, pause, systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { type Logger, silentLogger } from '../../base/log.ts';
 import { LoggedClock } from '../../base/logged-clock.ts';
 import { checkArgument } from '../../base/options.ts';
 import { checkServerRuntime } from '../../base/runtime.ts';
+import { retry } from '../../base/shortage.ts';
 import { assert, onAssertionFailure } from '../../core/assert.ts';
 import { workerTiming } from '../../core/timing.ts';
 import type { Index } from '../../core/types.ts';
@@ -83,6 +85,9 @@ import type { ProposalLimits, Settlement } from './proposals/proposals.ts';
 import { CrashLoop, decideRestart } from './restart-policy.ts';
 
 const RESTART_PAUSE_MILLIS = 50;
+/** The pause between two attempts to rebuild the state machine while descriptors, threads or memory are short. */
+const SHORTAGE_PAUSE_MILLIS = 250;
+const CANNOT_REBUILD = 'the worker waits for file descriptors, threads or memory to rebuild the state machine';
 
 /** For tests: replacements for things that a worker otherwise takes from its process. */
 export interface WorkerOverrides {
@@ -259,7 +264,7 @@ export class WorkerNode implements LogService {
           };
       const parts = { options: { ...options, machine, serviceTable }, transport, opened, clock, onStopped };
       const node = new WorkerNode(parts);
-      await node.#startIncarnation();
+      await retry(() => node.#startIncarnation());
       node.#removeAssertionHandler = onAssertionFailure((error) => node.#assertionFailed(error));
       node.#readiness.start();
       node.metrics.start();
@@ -632,7 +637,20 @@ export class WorkerNode implements LogService {
     }
     if (next.needs !== dropped) this.#log.error({ index: next.needs }, `${this.#poison.unavailableReason?.message}`);
     this.#cancelRestart = systemClock.setTimer(RESTART_PAUSE_MILLIS, () => {
-      this.#restart = this.#startIncarnation().catch((failure: unknown) => this.#fail(failure));
+      this.#restart = this.#rebuild();
     });
+  }
+
+  /** Starts the incarnation that follows a crash. Outlasts any shortage (S28), and fails the worker on other errors. */
+  async #rebuild(): Promise<void> {
+    const wait = async (cause: unknown): Promise<void> => {
+      this.alarms.raise(FAILING_JOB, CANNOT_REBUILD, { key: CANNOT_REBUILD, cause });
+      await pause(SHORTAGE_PAUSE_MILLIS);
+    };
+    const attempt = async (): Promise<void> => {
+      if (this.#stopping === null) await this.#startIncarnation();
+    };
+    await retry(attempt, wait).catch((failure: unknown) => this.#fail(failure));
+    this.alarms.clear(FAILING_JOB, CANNOT_REBUILD);
   }
 }

@@ -3,13 +3,14 @@
  * whether or not they are scraped; this file only reads them at each scrape.
  */
 
-import { readdirSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
 import type { Alarm, AlarmKind } from '../../base/alarms/alarms.ts';
 import { SERVER_ALARMS } from '../../base/alarms/kinds.ts';
 import { systemClock } from '../../base/clock.ts';
+import { descriptors } from '../../net/status/process-status.ts';
 import { counter, gauge, type MetricSample, type ServiceMetric } from '../../net/status/services.ts';
 import type { ScribeStatus, WorkerStatus } from '../../net/status/status.ts';
+import { processBytes } from '../../net/status/threads.ts';
 import type { ScribeMetrics } from '../../node/scribe/metrics.ts';
 import type { WorkerMetrics } from '../../node/worker/health/metrics.ts';
 import { STAGES } from '../../node/worker/health/stages.ts';
@@ -27,13 +28,13 @@ export function processMetrics(): readonly Metric[] {
   const { user, system } = process.cpuUsage();
   return [
     counter('process_cpu_seconds_total', 'Processor time that the process has used.', (user + system) / 1e6),
-    gauge('process_resident_memory_bytes', 'Memory of the process.', process.memoryUsage.rss()),
+    gauge('process_resident_memory_bytes', 'Memory of the process.', processBytes()),
     gauge(
       'process_start_time_seconds',
       'When the process started, in seconds since 1970.',
       systemClock.wallMillis() / 1000 - process.uptime(),
     ),
-    gauge('process_open_fds', 'Open file descriptors.', readdirSync('/proc/self/fd').length),
+    gauge('process_open_fds', 'Open file descriptors.', descriptors()?.open ?? 0),
     eventLoopMetric(),
   ];
 }

@@ -3,6 +3,7 @@
 import { open, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { ScriptoriumError } from '../../base/errors.ts';
+import { throwIfShortage } from '../../base/shortage.ts';
 import { syncFolder } from '../../storage/blobs/new-file.ts';
 import { ArchiveKey, newKeyText } from './format/key.ts';
 
@@ -16,6 +17,7 @@ export async function readKeyFile(path: string): Promise<ArchiveKey> {
     return buffer.toString('latin1', 0, bytesRead);
   };
   const text = await read().catch((cause: Error) => {
+    throwIfShortage('the key of the archive cannot be read', cause);
     throw new ScriptoriumError('BAD_OPTION', `cannot read the key of the archive: ${cause.message}`, { cause });
   });
   return new ArchiveKey(text, path);

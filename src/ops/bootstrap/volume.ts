@@ -12,6 +12,7 @@ import { dirname, join } from 'node:path';
 import { systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { randomHex } from '../../base/random.ts';
+import { retry, throwIfShortage } from '../../base/shortage.ts';
 import type { Index } from '../../core/types.ts';
 import type { Security } from '../../net/security.ts';
 import type { PortShare } from '../../net/shared-port.ts';
@@ -22,7 +23,6 @@ import { JournalStore } from '../../node/scribe/log-store.ts';
 import { syncFolder } from '../../storage/blobs/new-file.ts';
 import type { JournalIdentity } from '../../storage/journal-types.ts';
 import { CLUSTER_SUBLOG } from '../../storage/journal-types.ts';
-import { retry } from '../../storage/retry.ts';
 import { assertFinished } from '../../storage/unfinished-restore.ts';
 import { HEX_128 } from '../../wire/fields.ts';
 import { formatNonVoter, formatScribe } from '../operator/files/cluster-file.ts';
@@ -202,6 +202,7 @@ async function readRecord(path: string): Promise<Blank & { readonly address: unk
       throw new Error('it is malformed');
     return { address, storageUuid, sinceMillis, bootstrapPromises: pledges };
   } catch (cause) {
+    throwIfShortage(`${path} cannot be read`, cause);
     const message = `cannot use ${path}: ${(cause as Error).message}; remove the file to start as a new scribe`;
     throw new ScriptoriumError('CORRUPT', message, { cause });
   }

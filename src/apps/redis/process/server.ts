@@ -2,16 +2,18 @@
  * Runs a Redis server as a child process. The server listens on a Unix socket in a private directory, and never
  * outlives the worker.
  */
+
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtemp, writeFile } from 'node:fs/promises';
+import { mkdtemp, rmdir, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join, resolve } from 'node:path';
 import { pause, setStallAwareTimeout, systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
 import { randomHex } from '../../../base/random.ts';
+import { exhausted, isShortage } from '../../../base/shortage.ts';
 import { Control, Refusal } from './control.ts';
 import { type Login, WORKER_USER } from './login.ts';
 
@@ -46,6 +48,10 @@ const KEEPER = 'trap "" TERM INT HUP; read group; read ended || kill -KILL "-$gr
 export async function startServer(program: string, config: string | undefined, log: Logger): Promise<Server> {
   const directory = await mkdtemp(join(tmpdir(), 'scriptorium-redis-'));
   const keeper = spawn('/bin/sh', ['-c', KEEPER, directory], { detached: true, stdio: ['pipe', 'ignore', 'ignore'] });
+  await once(keeper, 'spawn').catch(async (cause: NodeJS.ErrnoException) => {
+    await rmdir(directory);
+    throw cannotStart('/bin/sh', cause);
+  });
   keeper.on('error', () => {});
   keeper.stdin.on('error', () => {});
   const cleaned = new Promise((resolve) => keeper.once('close', resolve));
@@ -152,6 +158,7 @@ user ${WORKER_USER} on "#${hash}" ~* &* +@all
 }
 
 function cannotStart(program: string, cause: NodeJS.ErrnoException): ScriptoriumError {
+  if (isShortage(cause)) return exhausted(`${program} cannot be started`, cause);
   const remedy =
     'install Redis 7 or later or Valkey (`apt install redis-server`, `dnf install valkey`, `apk add redis`), ' +
     'or specify the path of the program';

@@ -3,8 +3,10 @@
  * Without such a file, a server keeps its own users. In both cases, the commands that would break replication are
  * denied to every user except the worker's own (`WORKER_USER`).
  */
+
 import { readFile } from 'node:fs/promises';
 import { ScriptoriumError } from '../../../base/errors.ts';
+import { throwIfShortage } from '../../../base/shortage.ts';
 import { type Control, Refusal } from './control.ts';
 import { WORKER_USER } from './login.ts';
 
@@ -86,6 +88,7 @@ export class Users {
 
 async function readUsers(file: string): Promise<Rules> {
   const text = await readFile(file, 'utf8').catch((cause: Error) => {
+    throwIfShortage(`${file} cannot be read`, cause);
     throw new ScriptoriumError('BAD_OPTION', `cannot read the users file ${file}: ${cause.message}`, { cause });
   });
   const users = new Map([['default', ['reset']]]);

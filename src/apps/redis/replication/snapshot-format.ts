@@ -99,6 +99,7 @@ async function programOf(control: Control, directory: string): Promise<string> {
 async function check(program: string, path: string): Promise<void> {
   // The Redis and Valkey executables act as the RDB checker when they are started under the name `redis-check-rdb`.
   const child = spawn(program, [path], { argv0: 'redis-check-rdb', stdio: ['ignore', 'pipe', 'ignore'] });
+  await once(child, 'spawn'); // a child that could not be started may have no pipes
   let printed = '';
   child.stdout.setEncoding('utf8').on('data', (text: string) => {
     printed = (printed + text).slice(-OUTPUT_TAIL);

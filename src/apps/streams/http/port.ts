@@ -18,6 +18,7 @@ import type { AlarmKind, Alarms } from '../../../base/alarms/alarms.ts';
 import { UNUSABLE_FILE } from '../../../base/alarms/kinds.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
+import { throwIfShortage } from '../../../base/shortage.ts';
 import { addressOf, isLoopback } from '../../../net/address.ts';
 import { descriptorBudget } from '../../../net/descriptor-budget.ts';
 import { requireUws, type TransportChoice } from '../../../net/links/transport/select.ts';
@@ -235,6 +236,7 @@ function certificateIn(directory: string, reporting: Reporting): Promise<Followe
       const end = Date.parse(certificate.validTo);
       return { ...settings, ending: { date: certificate.validTo, fromMillis: end - ENDING_SHARE * (end - start) } };
     } catch (cause) {
+      throwIfShortage(`the certificate in ${directory} cannot be read`, cause);
       const message = `cannot use the certificate in ${directory}: ${(cause as Error).message}`;
       throw new ScriptoriumError('BAD_CERTIFICATE', message, { cause });
     }

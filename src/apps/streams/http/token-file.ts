@@ -2,11 +2,13 @@
  * Reads and writes the file with the HTTP port's bearer tokens, and looks tokens up. The file holds only hashes of the
  * tokens. docs/reference/http-port.md describes its format.
  */
+
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { randomHex } from '../../../base/random.ts';
+import { throwIfShortage } from '../../../base/shortage.ts';
 import type { Caller } from './access.ts';
 
 const VERSION = 1;
@@ -54,6 +56,7 @@ export async function readTokenFile(path: string): Promise<readonly TokenEntry[]
         throw new Error(`two tokens have the same ${field}`);
     return entries;
   } catch (cause) {
+    throwIfShortage(`${path} cannot be read`, cause);
     const message = `cannot use ${path}: ${(cause as Error).message}; write the file with \`scriptorium token add\``;
     throw new ScriptoriumError('BAD_OPTION', message, { cause });
   }

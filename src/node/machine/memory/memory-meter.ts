@@ -12,17 +12,22 @@
  * The size of the heap is meaningful only right after a garbage collection. The state machine's thread does not run its
  * event loop, so it gets no events about collections. Instead, the meter polls the GC profile (V8's `GCProfiler`).
  */
-import { GCProfiler, getHeapStatistics } from 'node:v8';
-import { getEnvironmentData, resourceLimits } from 'node:worker_threads';
+
+import { GCProfiler, getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
+import { getEnvironmentData } from 'node:worker_threads';
 import { systemClock } from '../../../base/clock.ts';
+import { isShortage } from '../../../base/shortage.ts';
 import { FULL_SHARE } from '../../../core/limits.ts';
 import type { MemoryUse } from '../../../core/types.ts';
 import type { Program } from '../code.ts';
 import { collectGarbage } from './collect-garbage.ts';
+import { oldGenerationBytes } from './heap-limit.ts';
 import type { MemoryGauge } from './memory-gauge.ts';
 import { limitBytes, ProcessNeed, type ProcessReading, residentBytes, SHARES_PROCESS } from './process-memory.ts';
 
 const MEBIBYTE = 1024 * 1024;
+/** V8's name for the pages of the young generation. */
+const YOUNG_SPACE = 'new_space';
 /**
  * Each task of the thread counts as at least this many bytes towards the next sample of the heap's size. Even a task
  * with small commands allocates memory.
@@ -74,7 +79,7 @@ export class MemoryMeter {
   readonly #gauge: MemoryGauge;
   readonly #system: typeof SYSTEM;
   /** The heap's limit in bytes without the young generation, which the state cannot use. */
-  readonly #heapBytes = getHeapStatistics().heap_size_limit - (resourceLimits.maxYoungGenerationSizeMb ?? 0) * MEBIBYTE;
+  readonly #heapBytes = oldGenerationBytes();
   readonly #need: ProcessNeed;
   kind: StateKind = 'single';
   #heapUse: MemoryUse = { share: 0, limitBytes: this.#heapBytes };
@@ -128,9 +133,11 @@ export class MemoryMeter {
   /** Updates the heap's share from the latest full collection. Forces a collection if the heap is nearly full. */
   sample(): void {
     const { objects, pages, outside } = readNow();
-    const hasGrownSinceCollection = pages > this.#collectedAt + 2 * STEP * this.#heapBytes;
-    if (pages > NEARLY_ALL * this.#heapBytes && hasGrownSinceCollection) {
-      this.#collectedAt = pages;
+    const dueBytes = Math.max(NEARLY_ALL * this.#heapBytes, this.#collectedAt + 2 * STEP * this.#heapBytes);
+    // Reading the spaces is slower than reading the totals, so the totals are compared first.
+    const occupied = pages > dueBytes ? pages - youngRoomNow() : 0;
+    if (occupied > dueBytes) {
+      this.#collectedAt = occupied;
       this.collect();
       return;
     }
@@ -140,9 +147,12 @@ export class MemoryMeter {
     this.#usedBytes = usedBytes;
     const { statistics } = this.#profiler.stop();
     this.#profiler = startProfiler();
-    const last = statistics.findLast(({ gcType }) => gcType === 'MarkSweepCompact')?.afterGC.heapStatistics;
+    const last = statistics.findLast(({ gcType }) => gcType === 'MarkSweepCompact')?.afterGC;
     if (last === undefined) return;
-    this.#noteHeap({ objects: last.usedHeapSize, pages: last.totalHeapSize });
+    const { usedHeapSize, totalHeapSize } = last.heapStatistics;
+    const young = last.heapSpaceStatistics.find(({ spaceName }) => spaceName === YOUNG_SPACE);
+    const youngRoom = young === undefined ? 0 : young.spaceSize - young.spaceUsedSize;
+    this.#noteHeap(usedHeapSize, totalHeapSize - youngRoom);
     this.#show();
   }
 
@@ -151,8 +161,9 @@ export class MemoryMeter {
     this.#gauge.isCollecting = true;
     this.#system.collectGarbage();
     this.#gauge.isCollecting = false;
-    this.#noteHeap(readNow());
-    this.#noteProcess(this.#system.limitBytes()); // the limit of a container can be changed while it runs
+    const { objects, pages } = readNow();
+    this.#noteHeap(objects, pages - youngRoomNow());
+    this.#noteProcess(this.#system.limitBytes); // the limit of a container can be changed while it runs
     this.#lowest = { share: this.#processUse.share, hasCopy: this.#gauge.hostUse.hasCopy };
     this.#show();
   }
@@ -164,7 +175,7 @@ export class MemoryMeter {
    * Throws if this state is a temporary copy and the process is still at ABANDON_COPY_SHARE after a collection.
    */
   #watchProcess(): void {
-    this.#noteProcess(this.#processUse.limitBytes);
+    this.#noteProcess(() => this.#processUse.limitBytes);
     const { share } = this.#processUse;
     const lowest = this.#lowest;
     lowest.share = lowest.hasCopy && !this.#gauge.hostUse.hasCopy ? 0 : Math.min(lowest.share, share);
@@ -180,11 +191,17 @@ export class MemoryMeter {
     throw new Error(`the worker's memory limit of ${limit} leaves no room for a second copy of the state; raise it`);
   }
 
-  #noteProcess(limit: number): void {
+  /** Measures the process. While the kernel's files cannot be opened, the previous measurement stays in force. */
+  #noteProcess(readLimit: () => number): void {
     this.#polledAt = this.#system.now();
-    const neededBytes = this.#need.bytesAt(this.#readProcess(), this.kind === 'copied');
-    this.#processUse = { share: neededBytes / limit, limitBytes: limit };
-    this.#gauge.headroomBytes = FULL_SHARE * limit - neededBytes;
+    try {
+      const limit = readLimit();
+      const neededBytes = this.#need.bytesAt(this.#readProcess(), this.kind === 'copied');
+      this.#processUse = { share: neededBytes / limit, limitBytes: limit };
+      this.#gauge.headroomBytes = FULL_SHARE * limit - neededBytes;
+    } catch (error) {
+      if (!isShortage(error)) throw error;
+    }
   }
 
   #readProcess(): ProcessReading {
@@ -194,9 +211,9 @@ export class MemoryMeter {
 
   /**
    * Computes the used share of the heap. Half of the gaps between objects count as used, because only small objects fit
-   * into the gaps.
+   * into the gaps. `pages` must not include the free room of the young generation.
    */
-  #noteHeap({ objects, pages }: Pick<Reading, 'objects' | 'pages'>): void {
+  #noteHeap(objects: number, pages: number): void {
     if (pages < NEARLY_ALL * NEARLY_ALL * this.#heapBytes) this.#collectedAt = 0;
     this.#heapUse = { share: (objects + pages) / 2 / this.#heapBytes, limitBytes: this.#heapBytes };
   }
@@ -209,6 +226,15 @@ export class MemoryMeter {
 function readNow(): Reading {
   const { used_heap_size: objects, total_heap_size: pages, external_memory: outside } = getHeapStatistics();
   return { objects, pages, outside };
+}
+
+/**
+ * Returns the bytes of the young generation's pages that hold no object. They do not count against the limit of the old
+ * generation, and with `--max-semi-space-size` they can exceed that limit. Young objects count, because they may stay.
+ */
+function youngRoomNow(): number {
+  const young = getHeapSpaceStatistics().find(({ space_name }) => space_name === YOUNG_SPACE);
+  return young === undefined ? 0 : young.space_size - young.space_used_size;
 }
 
 function startProfiler(): GCProfiler {

@@ -6,6 +6,7 @@
 import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { join } from 'node:path';
+import { isShortage } from '../../../base/shortage.ts';
 
 /**
  * A key for `setEnvironmentData`, which an embedded node sets to true. It says that the process also runs an
@@ -13,7 +14,7 @@ import { join } from 'node:path';
  */
 export const SHARES_PROCESS = 'scriptorium:shares-process';
 
-/** Returns the text of a file; empty if it cannot be read. */
+/** Returns the text of a file; empty if it is missing or forbidden. Throws if there is no descriptor for it. */
 type Read = (file: string) => string;
 
 const CGROUPS = '/sys/fs/cgroup';
@@ -57,7 +58,8 @@ function enclosing(root: string, path: string): readonly string[] {
 function readText(file: string): string {
   try {
     return readFileSync(file, 'latin1');
-  } catch {
+  } catch (error) {
+    if (isShortage(error)) throw error;
     return '';
   }
 }

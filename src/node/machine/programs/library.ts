@@ -3,9 +3,11 @@
  * when the log calls for it. All state machine threads of the worker get their code from here, by its hash, so a file
  * that changes on disk cannot make them run different code.
  */
+
 import { basename } from 'node:path';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { encodeSettings } from '../../../base/machine-settings.ts';
+import { isShortage } from '../../../base/shortage.ts';
 import type { CodeUpgrade, Index, MachineCode } from '../../../core/types.ts';
 import { bundleModule } from '../bundle.ts';
 import {
@@ -131,7 +133,9 @@ export class CodeLibrary {
     try {
       return await this.fetch(code);
     } catch (error) {
-      const beside = await bundleModule(new URL(encodeURIComponent(code.file), this.home)).catch(() => null);
+      const beside = await bundleModule(new URL(encodeURIComponent(code.file), this.home)).catch((cause: unknown) =>
+        isShortage(cause) ? Promise.reject(cause) : null,
+      );
       // Try the worker's own bundle too, because an upgrade may change only the settings.
       const bundles = [beside, this.#program].filter(
         (candidate): candidate is Bundle => candidate !== null && 'text' in candidate,

@@ -3,9 +3,11 @@
  * so cannot be bundled. A bundle records only their name and version. A worker that loads the bundle must have that
  * exact version installed.
  */
+
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join, resolve } from 'node:path';
+import { isShortage } from '../../../base/shortage.ts';
 import type { NativePackage } from '../code.ts';
 
 interface Manifest {
@@ -66,7 +68,8 @@ function* candidates(first: string, home: string): Generator<string, void> {
 function manifestAt(directory: string): Manifest {
   try {
     return JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8')) ?? {};
-  } catch {
+  } catch (error) {
+    if (isShortage(error)) throw error;
     return {};
   }
 }

@@ -19,6 +19,7 @@ import { announceChange } from '../../../base/changes.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import type { PeriodicTask } from '../../../base/periodic-task.ts';
+import { isShortage } from '../../../base/shortage.ts';
 import { assert } from '../../../core/assert.ts';
 import type { CodeUpgrade, MachineCode } from '../../../core/types.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
@@ -361,7 +362,8 @@ export class Deploys {
           { error: message },
           'the code that the workers were started with was not deployed',
         );
-      const pauseMillis = Math.min(MAX_RETRY_MILLIS, 2 * (this.#refusal?.pauseMillis ?? MIN_RETRY_MILLIS / 2));
+      const doubled = Math.min(MAX_RETRY_MILLIS, 2 * (this.#refusal?.pauseMillis ?? MIN_RETRY_MILLIS / 2));
+      const pauseMillis = isShortage(error) ? MIN_RETRY_MILLIS : doubled;
       this.#refusal = { message, pauseMillis, at: systemClock.now() };
     }
     announceChange();

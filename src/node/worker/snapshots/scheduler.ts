@@ -15,6 +15,7 @@ import { SLOWED_WRITES } from '../../../base/alarms/kinds.ts';
 import { periodicJob } from '../../../base/alarms/periodic-job.ts';
 import { systemClock } from '../../../base/clock.ts';
 import type { PeriodicTask } from '../../../base/periodic-task.ts';
+import { isShortage } from '../../../base/shortage.ts';
 import { assert } from '../../../core/assert.ts';
 import type { Index } from '../../../core/types.ts';
 import { storageOf } from '../../../net/rpc/objects.ts';
@@ -173,7 +174,8 @@ export class SnapshotScheduler {
         'a snapshot was stored',
       );
     } catch (error) {
-      const { millis } = this.#retry;
+      // A shortage may pass at any moment, and an attempt that meets one is cheap.
+      const millis = isShortage(error) ? RETRY_MILLIS.min : this.#retry.millis;
       this.#retry = { at: systemClock.now() + millis, millis: Math.min(2 * millis, RETRY_MILLIS.max) };
       if (!signal.aborted) options.log.warn({ error: String(error) }, 'no snapshot was stored; the log keeps growing');
     } finally {

@@ -3,12 +3,14 @@
  * file holds the cluster id and the initial scribes. All of them are formatted from the same contents, and so start
  * with the same first log entry. After that only the log defines the members, and the file serves to find the scribes.
  */
+
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { BOOLEAN, checkArgument, NUMBER, OBJECT, optionsCheck, rule, TEXT } from '../../../base/options.ts';
 import { randomHex } from '../../../base/random.ts';
+import { throwIfShortage } from '../../../base/shortage.ts';
 import { MAX_SCRIBES } from '../../../core/limits.ts';
 import { whyNotQuorums } from '../../../core/quorum.ts';
 import {
@@ -135,6 +137,7 @@ export async function readClusterFile(path: string): Promise<ClusterFile> {
     // `status` does not otherwise need.
     text = readFileSync(path, 'utf8');
   } catch (cause) {
+    throwIfShortage(`${path} cannot be read`, cause);
     const { code, message } = cause as NodeJS.ErrnoException;
     const why = code === 'EISDIR' ? `it is a directory; name the file, such as ${join(path, 'cluster.json')}` : message;
     throw new ScriptoriumError('BAD_OPTION', `cannot read the cluster file ${path}: ${why}`, { cause });

@@ -39,6 +39,7 @@ export function modulesFor(owner: Process): (name: string) => unknown {
         offsetInPage: () => 0,
         async releaseFreedMemory() {},
         releaseFreedMemorySync() {},
+        limitOldGeneration: () => false,
         bootMillis: () => world.schedule.now,
       }),
     }),
@@ -119,6 +120,7 @@ export function modulesFor(owner: Process): (name: string) => unknown {
         total_heap_size: 2 ** 25,
         external_memory: 0,
       }),
+      getHeapSpaceStatistics: () => [],
       GCProfiler: class {
         start(): void {}
         stop = () => ({ statistics: [] });

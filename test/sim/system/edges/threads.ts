@@ -113,6 +113,7 @@ class Thread extends EventEmitter {
 /** As much of piscina as a pool of one thread needs. */
 export const poolsOf = (owner: Process): object => ({
   Piscina: class extends EventEmitter {
+    readonly options = { minThreads: 1 };
     threads: Thread[] = [];
     #isDestroyed = false;
 
@@ -138,7 +139,7 @@ export const poolsOf = (owner: Process): object => ({
       queueMicrotask(() => this.emit('workerCreate'));
       thread.on('exit', () => {
         this.emit('workerDestroy');
-        if (!this.#isDestroyed) this.#start();
+        if (!this.#isDestroyed && this.options.minThreads > 0) this.#start();
       });
     }
   },
