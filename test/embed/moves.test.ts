@@ -65,25 +65,29 @@ test('three nodes whose disks change places', async (context) => {
     await untilRecorded(nodes);
   });
 
-  await context.test('show a node as down although another has moved to its address', async () => {
-    await restart([peers[2]!, peers[0]!, null]);
+  await context.test('serve if two move at once while the third is down', async () => {
+    await restart([peers[2]!, peers[1]!, null]);
+    await write(nodes[1]!.worker!, 'd');
     await untilRecorded(nodes);
-    const { stdout, stderr } = await command('status', [peers[0]!]);
+  });
+
+  await context.test('show a node as down although another has moved to its address', async () => {
+    const { stdout, stderr } = await command('status', [peers[1]!]);
     const whys = JSON.parse(stdout || '{}').scribes?.map(({ why }: { why?: string }) => why);
     assert.match(`${whys}`, /has moved to this address/, stderr);
   });
 
   await Promise.all(nodes.map(kill));
   const copy = { ...of(0), directory: copyOf(of(0).directory), address: spare };
-  const startCopy = () => start(copy).then(({ started }) => started);
+  const startCopy = () => start(copy).then(async ({ failed }) => Promise.reject(await failed));
 
   await context.test('refuse a copy, and advise no empty directory while the other voters are no quorum', async () => {
-    await restart([peers[2]!, peers[0]!, null]);
+    await restart([peers[2]!, peers[1]!, null]);
     await assert.rejects(startCopy(), { code: 'WRONG_IDENTITY', message: /is a copy; .* and delete nothing/ });
   });
 
   await context.test('refuse a copy although a quorum without the original answers', async () => {
-    await restart([peers[2]!, peers[0]!, peers[1]!]);
+    await restart([peers[2]!, peers[1]!, peers[0]!]);
     await assert.rejects(startCopy(), { code: 'WRONG_IDENTITY', message: /is a copy/ });
   });
 
@@ -94,7 +98,7 @@ test('three nodes whose disks change places', async (context) => {
     await allReady(nodes);
     await untilRecorded(nodes);
     assert.equal(new Set(nodes.map(({ scribe }) => scribe!.status().scribeId)).size, 4);
-    assert.equal(await read(nodes[3]!.worker!), 'abc');
+    assert.equal(await read(nodes[3]!.worker!), 'abcd');
   });
 });
 

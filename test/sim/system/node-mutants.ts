@@ -3,6 +3,9 @@ import type { SystemMutant } from './mutants.ts';
 
 const patch = (file: string, find: string, replace: string) => [{ file: `ops/bootstrap/${file}.js`, find, replace }];
 
+/** A scribe with a list of peers finds moved scribes by itself. This patch makes it rely on the configuration. */
+const ONLY_OLD_ADDRESSES = { file: 'node/scribe/stall-watch.js', find: '[...this.#met, own]', replace: '[]' };
+
 export const NODE_MUTANTS: readonly SystemMutant[] = [
   {
     name: 'a blank directory is formatted as its former self',
@@ -11,9 +14,9 @@ export const NODE_MUTANTS: readonly SystemMutant[] = [
     seed: 1,
     patches: patch(
       'volume',
-      'await formatNonVoter(step,',
+      'await formatNonVoter(step, scribeId,',
       `const [seen] = await peering.statusesOf(await peering.ask(), step.clusterId);
-      await formatScribe({ ...step, schema: 1, createdMillis: 0, scribes: seen.configuration.scribes },`,
+      await formatScribe({ ...step, schema: 1, createdMillis: 0, scribes: seen.configuration.scribes }, own.scribeId,`,
     ),
   },
   {
@@ -55,8 +58,8 @@ export const NODE_MUTANTS: readonly SystemMutant[] = [
     name: 'a scribe that is behind looks for the others only at their old addresses',
     scenario: 'movedNodes',
     caughtBy: 'no-progress-after-faults',
-    seed: 1,
-    patches: [{ file: 'node/scribe/stall-watch.js', find: '[...this.#met, own]', replace: '[]' }],
+    seed: 2,
+    patches: [ONLY_OLD_ADDRESSES],
   },
   {
     name: 'a fenced scribe does not find out',
@@ -70,7 +73,7 @@ export const NODE_MUTANTS: readonly SystemMutant[] = [
     scenario: 'grownNode',
     caughtBy: 'no-progress-after-faults',
     seed: 1,
-    patches: [{ file: 'core/worker/followers.js', find: 'if (hasMoved)', replace: 'if (false)' }],
+    patches: [{ file: 'core/worker/followers.js', find: 'if (hasMoved)', replace: 'if (false)' }, ONLY_OLD_ADDRESSES],
   },
   {
     name: 'a newcomer takes the id of the peer that has left its address',
