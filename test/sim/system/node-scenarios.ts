@@ -220,6 +220,11 @@ export async function movedNodes(world: World): Promise<void> {
   cluster.wipe(fenced);
   await cluster.complete();
 
+  // Node `a` takes the address of `b`, whose disk is lost. A blank disk starts at the address that `a` has left.
+  move(b.port, a.port, c.port);
+  cluster.wipe(b);
+  await demandAddresses();
+
   // A copy passes for a move while the original is down. The original is then the second to start.
   await workload.demandWrites(5, PROGRESS);
   cluster.kill(a);
