@@ -36,7 +36,7 @@ import { IssuedCertificates } from '../ops/bootstrap/issued-certificates.ts';
 import { Joining } from '../ops/bootstrap/joining.ts';
 import { reportLostDisks } from '../ops/bootstrap/lost-disks.ts';
 import { runWithoutSecret, takeFirstSecret } from '../ops/bootstrap/no-secret.ts';
-import { checkNoTwin, checkOwnership } from '../ops/bootstrap/ownership.ts';
+import { checkNoCopyRuns, checkOwnership } from '../ops/bootstrap/ownership.ts';
 import { localAmong, PeerName } from '../ops/bootstrap/peer-name.ts';
 import { NO_CLUSTER } from '../ops/bootstrap/peer-query.ts';
 import { PeerWaiter } from '../ops/bootstrap/peer-waiter.ts';
@@ -455,7 +455,7 @@ export class Servers {
     this.security = tls;
     this.scribe = scribe;
     void scribe.failed.then(this.#fail);
-    checkNoTwin(peering, localVolume, formatted).catch(this.#fail);
+    checkNoCopyRuns(peering, localVolume, formatted).catch(this.#fail);
     const compare = async () => reportUnlisted(peering, scribe);
     const failure = "the scribe cannot compare its list of peers with the cluster's members";
     this.#scribeWatches.push(periodicJob(scribe.metrics.alarms, failure, CHECK_MILLIS, compare));

@@ -81,6 +81,21 @@ test('nodes that are given one DNS name and a count', async (context) => {
     await untilLists(b, 1, 2, 4);
     assert.equal(await read(nodes[2].worker!), 'a');
   });
+
+  await context.test('admit a further node during a rollout, and remove the host that it replaces', async () => {
+    const untilVoters = (...wanted: number[]) => {
+      const voters = () => b.scribe!.summary.settledVoters.map(({ address }) => address).sort();
+      return until(`the voters ${wanted}`, () => `${voters()}` === `${wanted.map(at)}` || undefined, LIMIT_MILLIS);
+    };
+    hosts = [1, 2, 4, 5];
+    await untilLists(b, 1, 2, 4, 5);
+    await startAt(5, 3);
+    await untilVoters(1, 2, 4, 5);
+    await kill(a);
+    hosts = [2, 4, 5];
+    await untilVoters(2, 4, 5);
+    assert.equal(await read(b.worker!), 'a');
+  });
 });
 
 const canUnshare = spawnSync('unshare', ['--mount', '--pid', '--fork', 'true']).status === 0;

@@ -326,6 +326,13 @@ export class Reconciler {
       return refusal === null ? { decision: replacing(lost), repairs: lost } : waits(refusal);
     }
     if (former.length > 0) return waits(`${names(former)} had its address, and the disk of that voter still answers`);
+    // A voter can move away just after the newcomer has taken its id. The id is chosen when a directory is formatted.
+    const namesake = configuration.scribes.find((it) => it.scribeId === member.scribeId && !lists.isUnlisted(it));
+    if (namesake !== undefined)
+      return waits(
+        `the voter at ${namesake.address} has the same id; restart the new node on an empty directory, and if it has ` +
+          'a certificate from an authority, with a certificate for another id',
+      );
 
     const leaving = configuration.scribes.filter((it) => lists.isUnlisted(it) && this.#whyStays(seen, it) === null);
     const silentFirst = leaving.toSorted((one, other) => Number(isSilent(seen, other)) - Number(isSilent(seen, one)));

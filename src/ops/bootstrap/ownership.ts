@@ -55,13 +55,13 @@ export async function checkOwnership(peering: Peering, localVolume: LocalVolume,
  * the scribe. A copy that was started while this scribe was down has passed for a move, and may be the member by now.
  * The start does not wait for this check, so that a peer that is down delays no restart.
  */
-export async function checkNoTwin(peering: Peering, localVolume: LocalVolume, formatted: Formatted): Promise<void> {
+export async function checkNoCopyRuns(peering: Peering, localVolume: LocalVolume, formatted: Formatted): Promise<void> {
   const met = await peering.statusesAt(peering.others, formatted.clusterId);
   // An alias of this scribe's own address leads back to this scribe, which then reports its own address.
-  const twin = met.find(
+  const same = met.find(
     ({ status }) => status.storageUuid === formatted.storageUuid && status.address !== localVolume.own.address,
   );
-  if (twin !== undefined) throw copyError(peering, localVolume, formatted, twin.address, met);
+  if (same !== undefined) throw copyError(peering, localVolume, formatted, same.address, met);
 }
 
 /**
@@ -100,9 +100,9 @@ async function ruleOutCopies(peering: Peering, localVolume: LocalVolume, formatt
     // An alias of this scribe's own address leads back to the port that was opened above.
     const found = all.filter(({ answer }) => answer.kind !== 'formatted' || answer.starting?.address !== own.address);
 
-    const twin = found.find((peer) => peer.storageUuid === storageUuid)?.answer.address;
+    const same = found.find((peer) => peer.storageUuid === storageUuid)?.answer.address;
     const running = found.flatMap(({ met }) => met ?? []);
-    if (twin !== undefined) throw copyError(peering, localVolume, formatted, twin, running);
+    if (same !== undefined) throw copyError(peering, localVolume, formatted, same, running);
     // A replacement disk may have the id of the disk that it has replaced, so the same id is only a suspicion.
     const suspect = found.find(
       ({ answer, storageUuid: uuid }) =>
@@ -125,20 +125,20 @@ async function ruleOutCopies(peering: Peering, localVolume: LocalVolume, formatt
 }
 
 /**
- * Returns the error for a directory whose disk also runs at `twinAddress`. Either of the two directories may be the
+ * Returns the error for a directory whose disk also runs at `otherAddress`. Either of the two directories may be the
  * original. So the error advises an empty directory only if the other voters are up to date and form a quorum.
  */
 function copyError(
   peering: Peering,
   localVolume: LocalVolume,
   { scribeId, storageUuid }: Formatted,
-  twinAddress: string,
+  otherAddress: string,
   met: readonly MetScribe[],
 ): ScriptoriumError {
   const configuration = newestAmong(met);
   const hasData = (uuid: string): boolean =>
     uuid !== storageUuid && met.some(({ status }) => status.storageUuid === uuid && status.notReady === null);
   const isSpare = configuration !== null && isVoteQuorum(configuration, hasData);
-  const why = `holds scribe ${scribeId}, which also runs at ${twinAddress}, so one of the two directories is a copy`;
+  const why = `holds scribe ${scribeId}, which also runs at ${otherAddress}, so one of the two directories is a copy`;
   return notOwn(peering, localVolume, why, isSpare);
 }

@@ -70,7 +70,7 @@ export const NODE_MUTANTS: readonly SystemMutant[] = [
   },
   {
     name: 'a joining scribe is not told that the only voter has moved',
-    scenario: 'grownNode',
+    scenario: 'movedWhileGrowing',
     caughtBy: 'no-progress-after-faults',
     seed: 1,
     patches: [{ file: 'core/worker/followers.js', find: 'if (hasMoved)', replace: 'if (false)' }, ONLY_OLD_ADDRESSES],

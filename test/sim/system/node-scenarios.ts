@@ -235,3 +235,28 @@ export async function movedNodes(world: World): Promise<void> {
   await cluster.demandFailure([a], 'WRONG_IDENTITY', 'copy-votes');
   await workload.check();
 }
+
+/** The only voter moves while a second node is being added, which must then copy the log from the new address. */
+export async function movedWhileGrowing(world: World): Promise<void> {
+  const { cluster, workload, a, b } = begin(world);
+  const { port } = a;
+  const startBoth = (): void => {
+    for (const node of [a, b]) {
+      cluster.kill(node);
+      cluster.startWorker(node, { address: addressOf(node), peers: [a, b].map(addressOf) });
+    }
+  };
+  cluster.startWorker(Object.assign(a, { port: 7300 }), { address: addressOf(a) });
+  workload.write();
+  await workload.demandWrites(150, PROGRESS);
+  await workload.rest();
+  startBoth();
+  const isAdding = () => cluster.serversOf(a)?.scribe?.summary.configuration.target !== undefined;
+  demand(await world.until(30_000, isAdding), PROGRESS, () => `${b.name} is not being added`);
+  cluster.kill(Object.assign(a, { port }));
+  startBoth();
+  // The time is too short for the leader to cancel the addition and to begin it anew.
+  const isReady = () => cluster.serversOf(b)?.whyNotReady() === null;
+  demand(await world.until(30_000, isReady), PROGRESS, () => `${cluster.serversOf(b)?.whyNotReady()}`);
+  await workload.check();
+}

@@ -25,7 +25,14 @@ import {
   outOfLineValues,
   scatteredOutOfLineValues,
 } from './log-scenarios.ts';
-import { grownNode, mislistedNode, movedNodes, stalledExchange, wipedNode } from './node-scenarios.ts';
+import {
+  grownNode,
+  mislistedNode,
+  movedNodes,
+  movedWhileGrowing,
+  stalledExchange,
+  wipedNode,
+} from './node-scenarios.ts';
 import { coldExport, survivorAhead, survivorBehind } from './recovery-scenarios.ts';
 import {
   divergedReplay,
@@ -577,6 +584,7 @@ export const SCENARIOS = {
   stalledExchange,
   grownNode,
   movedNodes,
+  movedWhileGrowing,
   mislistedNode,
   fleetLife,
   everyFleetAct,
