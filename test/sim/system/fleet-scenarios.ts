@@ -137,14 +137,21 @@ class Life {
   async #rollOut(hosts: readonly Host[]): Promise<void> {
     const running = [...this.#fleet.workers];
     for (const host of this.#random.shuffled(hosts)) {
-      if (running.includes(host)) await this.#fleet.shutDown(host);
-      this.#fleet.launch(host, hosts.map(addressOf));
-      await this.#step();
+      await this.#relist(host, hosts);
       if (running.includes(host)) await this.#fleet.awaitReady([host]);
     }
   }
 
+  async #relist(host: Host, listed: readonly Host[]): Promise<void> {
+    if (host.process !== null) await this.#fleet.shutDown(host);
+    this.#fleet.launch(host, listed.map(addressOf));
+    await this.#step();
+  }
+
   async #retireWhenReady(leaving: readonly Host[], staying: readonly Host[]): Promise<void> {
+    // If the leaving hosts are half of the fleet or more, they must agree. Their old lists would look as if the lists
+    // of the staying hosts were stale.
+    if (leaving.length >= staying.length) for (const host of leaving) await this.#relist(host, staying);
     await this.#fleet.awaitReady(staying);
     for (const host of leaving) await this.#retire(host);
   }
