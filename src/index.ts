@@ -17,6 +17,7 @@ export type { MembershipChange, QuorumChoice } from './core/membership.ts';
 export type { PeerKey } from './core/messages.ts';
 export type {
   ArchiveSetting,
+  ArchiveWorker,
   Configuration,
   DataBlobRange,
   EntryId,

@@ -48,3 +48,6 @@ export const FETCH_STEP_BYTES = { min: 128 * 1024, max: 16 * 1024 * 1024 } as co
  * heap is measured only after each garbage collection, and keeps growing between collections.
  */
 export const FULL_SHARE = 3 / 4;
+
+/** The most workers in `Configuration.archiveWorkers`. */
+export const MAX_ARCHIVE_WORKERS = 32;

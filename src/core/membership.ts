@@ -12,7 +12,16 @@
 import { assert } from './assert.ts';
 import { MAX_SCRIBES } from './limits.ts';
 import { membersOf, whyNotQuorums } from './quorum.ts';
-import type { ArchiveSetting, Configuration, Quorums, ScribeId, ScribeMember, StorageUuid, Voters } from './types.ts';
+import type {
+  ArchiveSetting,
+  ArchiveWorker,
+  Configuration,
+  Quorums,
+  ScribeId,
+  ScribeMember,
+  StorageUuid,
+  Voters,
+} from './types.ts';
 
 /** Fixed quorum sizes, or a majority of however many scribes there are. */
 export type QuorumChoice = Quorums | 'majority';
@@ -37,6 +46,8 @@ export type MembershipChange =
        * mark (`Configuration.coldThrough`).
        */
       readonly coldThrough?: number;
+      /** @internal Like `coldThrough`, but the change only updates `Configuration.archiveWorkers`. */
+      readonly workers?: readonly ArchiveWorker[];
     };
 
 type VotersChange = Exclude<MembershipChange, { kind: 'archive' }>;
@@ -85,9 +96,16 @@ export const keepsStore = ({ archive }: Configuration, wanted: ArchiveSetting | 
   archive !== undefined && archive.url === wanted?.url && archive.keyId === wanted.keyId;
 
 /** Returns the fields about the archive and about restores, which a change of the voters must preserve. */
-const carriedOver = ({ archive, coldThrough, hadArchive, wasRestored }: Configuration): Partial<Configuration> => ({
+const carriedOver = ({
+  archive,
+  coldThrough,
+  archiveWorkers,
+  hadArchive,
+  wasRestored,
+}: Configuration): Partial<Configuration> => ({
   ...(archive && { archive }),
   ...(coldThrough !== undefined && { coldThrough }),
+  ...(archiveWorkers && { archiveWorkers }),
   ...(hadArchive && { hadArchive }),
   ...(wasRestored && { wasRestored }),
 });
@@ -130,6 +148,8 @@ const moved = (configuration: Configuration, change: MembershipChange): Configur
 
 /** Plans the first log entry of a membership change. Append it only after the current configuration is committed. */
 export function planChange(configuration: Configuration, change: MembershipChange): Plan {
+  if (change.kind === 'archive' && change.workers !== undefined)
+    return planWorkers(configuration, change.archive, change.workers);
   if (change.kind === 'archive')
     return change.coldThrough === undefined
       ? planArchive(configuration, change.archive)
@@ -146,8 +166,25 @@ function planArchive(configuration: Configuration, archive: ArchiveSetting | nul
   if (archivesTo(configuration, archive)) return { kind: 'same' };
   const now = voters(configuration.scribes, configuration.quorums);
   if (archive === null) return { kind: 'append', configuration: { ...now, hadArchive: true } };
-  const kept = keepsStore(configuration, archive) && carriedOver(configuration);
-  return { kind: 'append', configuration: { ...now, ...kept, archive } };
+  const { archiveWorkers, ...kept } = keepsStore(configuration, archive) ? carriedOver(configuration) : {};
+  // Turning tiering off is the operator's way to forget workers that have left for good.
+  const forgets = configuration.archive?.tiering === true && !archive.tiering;
+  const workers = archiveWorkers !== undefined && !forgets && { archiveWorkers };
+  return { kind: 'append', configuration: { ...now, ...kept, ...workers, archive } };
+}
+
+const describeWorkers = (workers: readonly ArchiveWorker[] = []): string =>
+  workers.map(({ workerId, incarnation, host }) => `${workerId} ${incarnation} ${host}`).join();
+
+/** Plans a change of `archiveWorkers`. Like the cold mark, the list may change while the voters are changing. */
+function planWorkers(
+  configuration: Configuration,
+  archive: ArchiveSetting | null,
+  archiveWorkers: readonly ArchiveWorker[],
+): Plan {
+  if (!archivesTo(configuration, archive)) return refused("the archive's settings have changed");
+  if (describeWorkers(configuration.archiveWorkers) === describeWorkers(archiveWorkers)) return { kind: 'same' };
+  return { kind: 'append', configuration: { ...configuration, archiveWorkers } };
 }
 
 /**
@@ -164,11 +201,13 @@ function planEviction(configuration: Configuration, archive: ArchiveSetting | nu
 }
 
 /**
- * True if `change` only sets a scribe's address or the cold mark. Such a change needs just one log entry, and is
- * allowed even while the voters are changing.
+ * True if `change` only sets a scribe's address, the cold mark or the archive's workers. Such a change needs just one
+ * log entry, and is allowed even while the voters are changing.
  */
 export const isSingleEntryChange = (configuration: Configuration, change: MembershipChange): boolean =>
-  change.kind === 'archive' ? change.coldThrough !== undefined : moved(configuration, change) !== null;
+  change.kind === 'archive'
+    ? (change.coldThrough ?? change.workers) !== undefined
+    : moved(configuration, change) !== null;
 
 function planVoters(configuration: Configuration, change: VotersChange): Plan {
   const elsewhere = moved(configuration, change);

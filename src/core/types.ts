@@ -242,6 +242,11 @@ export interface Configuration extends Voters {
    */
   readonly coldThrough?: number;
   /**
+   * The workers that must be shown to share the leader's archive store before a data blob leaves the scribes, whether
+   * they are connected or not. Absent until tiering is on, or a worker is found to use another store.
+   */
+  readonly archiveWorkers?: readonly ArchiveWorker[];
+  /**
    * Set once the archive has been turned off. The log and the snapshots then still hold data about the archive, which
    * servers with a protocol version below 19 cannot read. This flag keeps such servers out of the cluster.
    */
@@ -251,6 +256,16 @@ export interface Configuration extends Voters {
    * read the `RestoreMark` in the log. The flag is not needed once `archive` is set, which also keeps them out.
    */
   readonly wasRestored?: true;
+}
+
+/** A worker that a leader has met while the cluster had its present archive. */
+export interface ArchiveWorker {
+  /** The worker's name. */
+  readonly workerId: string;
+  /** The newest incarnation that a leader has met, as 32 hex digits. It names the worker's mark in the archive. */
+  readonly incarnation: string;
+  /** A 32-bit hash of the name of the worker's host. */
+  readonly host: number;
 }
 
 /** What all servers must agree on about the archive. It never holds a credential or a key. */

@@ -16,24 +16,42 @@
  *      u8 4; the fields of version 3; u8 has an archive (1 or 0)
  *      with an archive:     the archive setting; u64 id of the last cold data blob (0 = none is cold)
  *      without an archive:  u8 (1 = had an archive earlier, 0 = was restored or recovered)
+ *    version 5, with an archive and the list of its workers:
+ *      u8 5; the fields of version 4, with an archive; u8 count (1 to 32)
+ *      for each worker: its id; 16 bytes incarnation; u32 hash of its host's name
  *
  * The writer uses the lowest version that fits. Readers reject a set that lists a scribe id or disk twice (R26), and
  * quorum sizes that allow two conflicting decisions.
  */
 
-import { MAX_SCRIBES } from '../core/limits.ts';
+import { MAX_ARCHIVE_WORKERS, MAX_SCRIBES } from '../core/limits.ts';
 import type { MembershipChange, QuorumChoice } from '../core/membership.ts';
 import { whyNotQuorums } from '../core/quorum.ts';
 import type { ArchiveSetting, Configuration, Voters } from '../core/types.ts';
 import { type ByteReader, badFrame } from './byte-reader.ts';
 import type { ByteWriter } from './byte-writer.ts';
-import { ascii, bytes, type Codec, choice, custom, flag, list, nullable, struct, u8, u16, union } from './codec.ts';
+import {
+  ascii,
+  bytes,
+  type Codec,
+  choice,
+  custom,
+  flag,
+  list,
+  nullable,
+  struct,
+  u8,
+  u16,
+  u32,
+  union,
+} from './codec.ts';
 import { ADDRESS, ENTRY_ID, ID, UUID } from './fields.ts';
 
 const STABLE_VERSION = 1;
 const CHANGING_VERSION = 2;
 const QUORUMS_VERSION = 3;
 const ARCHIVE_VERSION = 4;
+const WORKERS_VERSION = 5;
 export const MAX_URL_BYTES = 1024;
 export const MAX_RETENTION_DAYS = 0xffff;
 const KEY_ID_PATTERN = /^[0-9a-f]{8,64}$/;
@@ -97,10 +115,16 @@ const ARCHIVE = nullable(
   ),
 );
 
+const ARCHIVE_WORKERS = list(u8, struct({ workerId: ID, incarnation: UUID, host: u32 }), MAX_ARCHIVE_WORKERS).refuse(
+  'a version 5 configuration without workers',
+  ({ length }) => length === 0,
+);
+
 /** The lowest version that can hold this configuration. */
 export function configurationVersion(configuration: Configuration): number {
   const { quorums, outgoing, target, archive, hadArchive, wasRestored } = configuration;
   const second = outgoing ?? target;
+  if (archive !== undefined && configuration.archiveWorkers !== undefined) return WORKERS_VERSION;
   if (archive !== undefined || hadArchive === true || wasRestored === true) return ARCHIVE_VERSION;
   if (quorums !== undefined || second?.quorums !== undefined) return QUORUMS_VERSION;
   return second === undefined ? STABLE_VERSION : CHANGING_VERSION;
@@ -116,9 +140,10 @@ function writeConfiguration(writer: ByteWriter, configuration: Configuration): v
     VOTERS.write(writer, configuration);
     writer.u8(which);
     if (second !== undefined) VOTERS.write(writer, second);
-    if (version === ARCHIVE_VERSION) ARCHIVE.write(writer, configuration.archive ?? null);
+    if (version >= ARCHIVE_VERSION) ARCHIVE.write(writer, configuration.archive ?? null);
     if (configuration.archive !== undefined) writer.u64(configuration.coldThrough ?? 0);
     else if (version === ARCHIVE_VERSION) writer.u8(Number(configuration.hadArchive === true));
+    if (version === WORKERS_VERSION) ARCHIVE_WORKERS.write(writer, configuration.archiveWorkers!);
     return;
   }
   SET.write(writer, configuration.scribes);
@@ -136,6 +161,7 @@ function readConfiguration(reader: ByteReader, mayBeEmpty: boolean): Configurati
   if (version === STABLE_VERSION) return { scribes: (mayBeEmpty ? SET_OR_EMPTY : SET).read(reader) };
   if (version === QUORUMS_VERSION) return readWithQuorums(reader);
   if (version === ARCHIVE_VERSION) return readWithArchive(reader);
+  if (version === WORKERS_VERSION) return readWithWorkers(reader);
   if (version !== CHANGING_VERSION) throw badFrame('a configuration of another version');
   const current = { scribes: SET.read(reader) };
   const which = reader.u8();
@@ -154,6 +180,12 @@ function readWithArchive(reader: ByteReader): Configuration {
   if (archive === null) return reader.flag() ? { ...voters, hadArchive: true } : { ...voters, wasRestored: true };
   const coldThrough = reader.u64();
   return { ...voters, archive, ...(coldThrough > 0 && { coldThrough }) };
+}
+
+function readWithWorkers(reader: ByteReader): Configuration {
+  const configuration = readWithArchive(reader);
+  if (configuration.archive === undefined) throw badFrame('a version 5 configuration without an archive');
+  return { ...configuration, archiveWorkers: ARCHIVE_WORKERS.read(reader) };
 }
 
 function readWithQuorums(reader: ByteReader): Configuration {

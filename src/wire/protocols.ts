@@ -49,7 +49,7 @@ export const SINCE: {
     askToJoin: 19,
   },
   changes: { archive: 19 },
-  configurationVersions: { 4: 19 },
+  configurationVersions: { 4: 19, 5: 19 },
   errors: { STORE_FAILED: 19, WRONG_KEY: 19 },
   restoreMarks: 19,
   dryRunQueries: 19,

@@ -409,3 +409,17 @@ function assertSafeTransition(before: Configuration, after: Configuration): void
   for (const one of [...sets(after), ...(after.target === undefined ? [] : [after.target])])
     assert.ok(!canDecideTwice(one), text(one));
 }
+
+test("the archive's workers outlive a change of the voters, and are forgotten when tiering is turned off", () => {
+  const memberOf = (id: string) => ({ scribeId: id, storageUuid: id.repeat(32), address: `${id}:1` });
+  const archive = { url: '/archive', tiering: true };
+  const archiveWorkers = [{ workerId: 'w1', incarnation: '1'.repeat(32), host: 1 }];
+  const workersAfter = (change: MembershipChange) => {
+    const plan = planChange({ scribes: [memberOf('a')], archive, archiveWorkers }, change);
+    assert.equal(plan.kind, 'append');
+    return plan.configuration.archiveWorkers;
+  };
+  assert.deepEqual(workersAfter({ kind: 'add', member: memberOf('b') }), archiveWorkers);
+  assert.deepEqual(workersAfter({ kind: 'archive', archive: { ...archive, retentionDays: 1 } }), archiveWorkers);
+  assert.equal(workersAfter({ kind: 'archive', archive: { url: '/archive' } }), undefined);
+});

@@ -113,6 +113,14 @@ export const BATCHES = {
     archive: { ...archive, tiering: true },
     coldThrough: 41,
   }),
+  'configuration-archive-workers': encodeConfigurationBatch(place(9, 55), {
+    ...configuration,
+    archive: { ...archive, tiering: true },
+    archiveWorkers: [
+      { workerId: 'w1', incarnation: '1f'.repeat(16), host: 7 },
+      { workerId: 'w2', incarnation: '2e'.repeat(16), host: 0xffff_fffe },
+    ],
+  }),
   'configuration-restored': encodeConfigurationBatch(place(9, 53), { ...configuration, wasRestored: true }),
   'configuration-archive-off': encodeConfigurationBatch(place(9, 53), { ...configuration, hadArchive: true }),
   'configuration-quorums-joint': encodeConfigurationBatch(place(9, 49), {

@@ -8,7 +8,7 @@
  */
 
 import { ScriptoriumError } from '../../base/errors.ts';
-import { majority, quorumsOf, votersOf } from '../../core/quorum.ts';
+import { majority, membersOf, quorumsOf, votersOf } from '../../core/quorum.ts';
 import type { Configuration } from '../../core/types.ts';
 import type { Piece } from '../../wire/blob.ts';
 import type { ListedObject } from '../../wire/blob-protocol.ts';
@@ -37,6 +37,13 @@ export function storageOf(configuration: Configuration): { scribes: string[]; qu
   const tolerated = Math.min(...sets.map((set) => set.scribes.length - quorumsOf(set).commit));
   return { scribes, quorum: Math.max(1, scribes.length - tolerated) };
 }
+
+/**
+ * Returns how many members must lack an object to show that no quorum has stored it: any that many members include one
+ * of every quorum. With a commit quorum of 2 of 5, it is 4.
+ */
+export const answersForAbsence = (configuration: Configuration): number =>
+  membersOf(configuration).length - storageOf(configuration).quorum + 1;
 
 /**
  * Stores an object, and resolves with its id when `quorum` scribes have it durably. If `meta` is a function, it is
@@ -115,20 +122,20 @@ export function loadObject(
 }
 
 /**
- * Returns the ids of the bundles with this code hash (32 hex digits). If none is found and fewer than half of the
- * scribes have answered, a bundle may still exist. The call then rejects with the errors of the scribes that failed.
+ * Returns the ids of the bundles with this code hash (32 hex digits). If none is found and too few scribes have
+ * answered, a bundle may still exist. The call then rejects with the errors of the scribes that failed.
+ * @param minAnswers See `searchObjects`.
  */
 export async function findBundles(
   access: Access,
   scribes: readonly string[],
   codeHash: string,
   signal?: AbortSignal,
+  minAnswers?: number,
 ): Promise<ObjectId[]> {
-  const listings = await withPeers(access, scribes, signal, listObjects);
-  const listed = listings.answers.flatMap(({ objects }) => objects);
-  const ids = new Set(listed.filter((object) => object.codeHash === codeHash).map(({ id }) => id));
-  if (ids.size === 0) checkAbsence(listings);
-  return [...ids];
+  const isWanted = (object: ListedObject): boolean => object.codeHash === codeHash;
+  const { answers } = await withPeers(access, scribes, signal, (links) => searchObjects(links, isWanted, minAnswers));
+  return [...new Set(answers.flatMap(({ objects }) => objects.filter(isWanted).map(({ id }) => id)))];
 }
 
 /** Yields the bundles with this code hash. If one cannot be read, yields all the others first, and then throws. */
@@ -138,18 +145,17 @@ export async function* readBundles(
   codeHash: string,
   maxBytes: number,
   signal?: AbortSignal,
+  minAnswers?: number,
 ): AsyncGenerator<{ meta: Uint8Array; bytes: Uint8Array }, void> {
   const failures: unknown[] = [];
-  for (const id of await findBundles(access, scribes, codeHash, signal)) {
+  for (const id of await findBundles(access, scribes, codeHash, signal, minAnswers)) {
     const bundle = await loadObject(access, scribes, id, maxBytes, signal).catch((error) => void failures.push(error));
     if (bundle !== undefined) yield bundle;
   }
   if (failures.length > 0) throw failures[0];
 }
 
-export interface Listings extends Gathered<{ readonly address: string; readonly objects: readonly ListedObject[] }> {
-  readonly asked: number;
-}
+type Listings = Gathered<{ readonly address: string; readonly objects: readonly ListedObject[] }>;
 
 /**
  * Lists the objects on each scribe. Once `enough` scribes have answered, or too many have failed, waits only briefly
@@ -165,18 +171,29 @@ export async function listObjects(
   };
   // The last argument keeps `askQuorum` waiting even if half of the addresses fail. Half of them do fail if the scribes
   // have moved, and `holders` lists both the old and the new address of each scribe.
-  const gathered = await askQuorum(holders, enough, list, Math.min(enough, holders.length / 2));
-  return { ...gathered, asked: holders.length };
+  return await askQuorum(holders, enough, list, Math.min(enough, holders.length / 2));
 }
 
 /**
- * Call this before concluding that an object does not exist. Throws unless at least half of the scribes have answered.
- * If a majority has stored the object, then any half of the scribes includes one that has it. With a commit quorum
- * below a majority, the scribes that answer may all lack a stored object.
+ * Lists the objects on the scribes, for a caller that looks for certain objects. If no listed object is wanted, then no
+ * quorum has stored such an object. If too few scribes answer to show that, the call rejects with the errors of the
+ * other scribes.
+ *
+ * @param minAnswers How many scribes must answer (`answersForAbsence`). A caller that does not know the configuration leaves
+ * it out. Half of the scribes must then answer, which is enough only if the commit quorum is at least a majority.
  */
-export function checkAbsence({ answers, failed, asked }: Listings): void {
-  if (answers.length === 0 || 2 * answers.length < asked)
-    throw failure('too few scribes have reported what they have stored', failed, 'not-executed');
+export async function searchObjects(
+  holders: readonly BlobHolder[],
+  isWanted: (object: ListedObject) => boolean,
+  minAnswers = Math.max(1, holders.length / 2),
+): Promise<Listings> {
+  const isSettled = ({ answers }: Listings): boolean =>
+    answers.length >= minAnswers || answers.some(({ objects }) => objects.some(isWanted));
+  // Wait for more than a majority only if that is needed, because a hung scribe delays such a listing.
+  let listings = await listObjects(holders);
+  if (!isSettled(listings) && minAnswers > majority(holders.length)) listings = await listObjects(holders, minAnswers);
+  if (isSettled(listings)) return listings;
+  throw failure('too few scribes have reported what they have stored', listings.failed, 'not-executed');
 }
 
 const tooLarge = (what: string, bytes: number, limit: number): ScriptoriumError =>

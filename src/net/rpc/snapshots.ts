@@ -10,7 +10,7 @@ import { idOfSnapshot, type ObjectId, type Retention, type Totals } from '../../
 import { MANIFEST, type Snapshot } from '../../wire/snapshot.ts';
 import type { Access } from '../security.ts';
 import type { Connection } from './connection.ts';
-import { checkAbsence, listObjects, readObject, storageOf, writeObject } from './objects.ts';
+import { readObject, searchObjects, storageOf, writeObject } from './objects.ts';
 import { ask, askQuorum, failure, withPeers } from './peers.ts';
 
 /** A snapshot's manifest without its size and hash, which are known only after the last block. */
@@ -96,16 +96,20 @@ export interface ListedSnapshot {
 }
 
 /**
- * Returns the verified snapshots of the scribes that answer, newest first. If none is found and fewer than half of the
- * scribes have answered, rejects with the errors of the other scribes, because those may still have a snapshot.
+ * Returns the verified snapshots of the scribes that answer, newest first. If none is found and too few scribes have
+ * answered, rejects with the errors of the other scribes, because those may still have a snapshot.
+ * @param minAnswers See `searchObjects`.
  */
 export async function listSnapshots(
   access: Access,
   scribes: readonly string[],
   signal?: AbortSignal,
+  minAnswers?: number,
 ): Promise<readonly ListedSnapshot[]> {
   const found = new Map<ObjectId, ListedSnapshot>();
-  const listings = await withPeers(access, scribes, signal, listObjects);
+  const listings = await withPeers(access, scribes, signal, (links) =>
+    searchObjects(links, ({ verified }) => verified !== null, minAnswers),
+  );
   for (const { address, objects } of listings.answers)
     for (const { id, isWhole, verified } of objects) {
       if (verified === null) continue;
@@ -113,7 +117,6 @@ export async function listSnapshots(
       const holders = [...(known?.holders ?? []), address];
       found.set(id, { snapshot: verified.snapshot, holders, isWhole: isWhole || known?.isWhole === true });
     }
-  if (found.size === 0) checkAbsence(listings);
   return [...found.values()].sort(
     (one, other) => other.snapshot.id.index - one.snapshot.id.index || Number(other.isWhole) - Number(one.isWhole),
   );

@@ -13,7 +13,15 @@
  */
 
 import type { MembershipChange } from '../../core/membership.ts';
-import type { ArchiveSetting, Batch, Configuration, EntryId, Index, MemoryUse } from '../../core/types.ts';
+import type {
+  ArchiveSetting,
+  ArchiveWorker,
+  Batch,
+  Configuration,
+  EntryId,
+  Index,
+  MemoryUse,
+} from '../../core/types.ts';
 import type { DataBlobStore } from '../../net/rpc/data-blobs.ts';
 import type { ScribeStatus, WorkerStatus } from '../../net/status/status.ts';
 import type { DataBlobCatalog } from '../../wire/data-blob.ts';
@@ -136,6 +144,11 @@ export interface BuiltInContext extends WorkerContext {
    * or has tiering turned off.
    */
   markCold(archive: ArchiveSetting, through: number): Promise<void>;
+  /**
+   * Sets `Configuration.archiveWorkers`, which must not be empty. Only the archive's service calls this. Rejects with
+   * NOT_LEADER or LEADERSHIP_LOST, or with CHANGE_REFUSED if the configuration no longer has the setting `archive`.
+   */
+  listArchiveWorkers(archive: ArchiveSetting, workers: readonly ArchiveWorker[]): Promise<void>;
 }
 
 /** How a leader treats the out-of-line values of commands. */

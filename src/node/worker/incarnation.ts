@@ -16,6 +16,7 @@ import { workerTiming } from '../../core/timing.ts';
 import type { Index, WorkerIdentity } from '../../core/types.ts';
 import { hostAndPort } from '../../net/address.ts';
 import { Links } from '../../net/links/links.ts';
+import { answersForAbsence } from '../../net/rpc/objects.ts';
 import { measureLinks } from '../../net/rpc/probes.ts';
 import { TokenReader } from '../../net/rpc/read-tokens.ts';
 import { advertisedBy } from '../../net/rpc/server-options.ts';
@@ -200,7 +201,9 @@ export class WorkerIncarnation {
 
   get #bundlePlace(): BundlePlace {
     const scribes = this.#members?.scribeAddresses ?? [...new Set([...this.#contacts, ...this.#reportedMembers])];
-    return { access: this.#options.access, scribes, signal: this.#ending.signal };
+    const minAnswers =
+      this.#driver === null ? undefined : answersForAbsence(this.#driver.core.configuration.configuration);
+    return { access: this.#options.access, scribes, signal: this.#ending.signal, minAnswers };
   }
 
   #withJobs<T>(use: (jobs: BackgroundJobs) => Promise<T>): Promise<T> {

@@ -378,6 +378,7 @@ export class Services {
         checkArgument('through', coldThrough, integer(0));
         await changeMembers({ kind: 'archive', archive, coldThrough });
       },
+      listArchiveWorkers: (archive, workers) => changeMembers({ kind: 'archive', archive, workers }),
       commitIndex: () => driver.core.commit,
       tailIndex: () => driver.core.tail.index,
       read,

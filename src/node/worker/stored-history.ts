@@ -16,7 +16,7 @@ import {
   listDataBlobsOfAll,
 } from '../../net/rpc/data-blobs.ts';
 import { readBatchAt, readClusterLog } from '../../net/rpc/log-reader.ts';
-import { listObjects, readBundles, storageOf } from '../../net/rpc/objects.ts';
+import { answersForAbsence, readBundles, searchObjects, storageOf } from '../../net/rpc/objects.ts';
 import { ask, failure, type Peer, Peers } from '../../net/rpc/peers.ts';
 import { readSnapshot } from '../../net/rpc/snapshots.ts';
 import type { Access } from '../../net/security.ts';
@@ -100,7 +100,9 @@ export class HistoryOnScribes implements StoredHistory {
   }
 
   async snapshots(): Promise<readonly Snapshot[]> {
-    const { answers } = await listObjects(this.#voters);
+    const voters = this.#voters;
+    const minAnswers = voters.length - storageOf(this.#known.configuration()).quorum + 1;
+    const { answers } = await searchObjects(voters, (object) => object.verified !== null, minAnswers);
     const verified = answers.flatMap(({ objects }) => objects.flatMap((object) => object.verified?.snapshot ?? []));
     return [...new Map(verified.map((snapshot) => [snapshot.id.index, snapshot])).values()].sort(
       (left, right) => left.id.index - right.id.index,
@@ -113,7 +115,8 @@ export class HistoryOnScribes implements StoredHistory {
 
   async bundle(hash: string, signal: AbortSignal): Promise<StoredBundle | null> {
     const { access, members } = this.#known;
-    for await (const stored of readBundles(access, members.memberAddresses, hash, MAX_BUNDLE_BYTES, signal))
+    const minAnswers = answersForAbsence(this.#known.configuration());
+    for await (const stored of readBundles(access, members.memberAddresses, hash, MAX_BUNDLE_BYTES, signal, minAnswers))
       if (whyDistrusted(access, stored) === null && decodeBundle(stored, hash) !== null) return stored;
     return null;
   }

@@ -5,7 +5,7 @@ import { pause } from '../../../src/base/clock.ts';
 import { type ErrorCode, ScriptoriumError } from '../../../src/base/errors.ts';
 import type { ScribeMember } from '../../../src/core/types.ts';
 import { writeBlob } from '../../../src/net/rpc/blobs.ts';
-import { blocksOf, checkAbsence, describeObject, listObjects, storageOf } from '../../../src/net/rpc/objects.ts';
+import { answersForAbsence, blocksOf, describeObject, searchObjects, storageOf } from '../../../src/net/rpc/objects.ts';
 import { encodePiece, encodePieces, partOf, pieceIn, summed } from '../../../src/wire/blob.ts';
 import type { BlobAnswer, BlobCall } from '../../../src/wire/blob-protocol.ts';
 import { type Descriptor, idOf } from '../../../src/wire/objects.ts';
@@ -17,6 +17,7 @@ const pieceAt = ({ block, blocks }: { block: number; blocks: number }): Uint8Arr
   encodePiece(partOf(pieceIn(PIECES[block >> 6]!), block % 64, blocks));
 const DESCRIPTOR: Descriptor = { kind: 'bundle', ...sumsOf(BLOCKS).totals, meta: Uint8Array.of(1) };
 const ID = idOf(DESCRIPTOR);
+const ANY = (): boolean => true;
 
 /** Answers in place of a healthy scribe, unless it returns undefined. */
 type Fault = (call: BlobCall) => Promise<BlobAnswer> | undefined;
@@ -130,12 +131,20 @@ describe('reading an object', () => {
 });
 
 test('empty listings from a minority of scribes do not show that an object is absent', async () => {
-  checkAbsence(await listObjects([scribe(), scribe(), scribe(refusing('UNREACHABLE'))]));
-  const listings = await listObjects([scribe(), scribe(refusing('FORBIDDEN')), scribe(refusing('UNREACHABLE'))]);
-  assert.throws(() => checkAbsence(listings), { code: 'FORBIDDEN' });
+  await searchObjects([scribe(), scribe(), scribe(refusing('UNREACHABLE'))], ANY);
+  const minority = [scribe(), scribe(refusing('FORBIDDEN')), scribe(refusing('UNREACHABLE'))];
+  await assert.rejects(searchObjects(minority, ANY), { code: 'FORBIDDEN' });
+});
+
+test('with a commit quorum of 2 of 5, only empty listings from four scribes show that an object is absent', async () => {
+  const scribes = [...'abcde'].map((id) => ({ scribeId: id, storageUuid: id.repeat(32), address: `${id}:1` }));
+  const minAnswers = answersForAbsence({ scribes, quorums: { commit: 2, vote: 4 } });
+  const answering = (count: number) => scribes.map((_, at) => scribe(at < count ? undefined : refusing('UNREACHABLE')));
+  await assert.rejects(searchObjects(answering(3), ANY, minAnswers), { code: 'UNREACHABLE' });
+  await searchObjects(answering(4), ANY, minAnswers);
 });
 
 test('a listing waits for a slow scribe, although its former address refuses at once', async () => {
   const slow = scribe((call) => pause(400).then(() => healthy(call)));
-  checkAbsence(await listObjects([scribe(refusing('UNREACHABLE')), slow]));
+  await searchObjects([scribe(refusing('UNREACHABLE')), slow], ANY);
 });

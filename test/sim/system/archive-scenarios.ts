@@ -23,7 +23,7 @@ import { commandOf, Workload } from './workload.ts';
 import type { World } from './world.ts';
 
 export const ARCHIVE = { url: '/simulated/archive' };
-const LEDGER = { version: 1, hasDigest: false, ballastBytes: 0, flaw: 'none', flawFrom: 0 } as const;
+export const LEDGER = { version: 1, hasDigest: false, ballastBytes: 0, flaw: 'none', flawFrom: 0 } as const;
 
 export const archiveOf = ({ world, cluster }: Scene): Archive =>
   new Archive(world.bucket.direct, cluster.file.clusterId);

@@ -1,10 +1,12 @@
 /** Scenarios for tiering, in which scribes with small disks delete their copies of data blobs that the archive has. */
 import { logsStats } from '../../../src/apps/logs/server/status.ts';
 import type { ScriptoriumError } from '../../../src/index.ts';
+import { REMEMBERED_MILLIS } from '../../../src/net/links/older-workers.ts';
 import { archiveStats } from '../../../src/ops/archive/service/status.ts';
 import { idOfFile } from '../../../src/storage/blobs/blob-files.ts';
 import { demand } from '../violation.ts';
-import { ARCHIVE, leaderOf, start, withFailingStore } from './archive-scenarios.ts';
+import { ARCHIVE, LEDGER, leaderOf, start, withFailingStore } from './archive-scenarios.ts';
+import { Cluster } from './cluster.ts';
 import { LogWorkload } from './log-workload.ts';
 import { disturb, PROGRESS, replaceScribe, type Scene } from './stage.ts';
 import type { World } from './world.ts';
@@ -128,35 +130,108 @@ export async function coldDataBlobs(world: World): Promise<void> {
   );
 }
 
-/** The archive's path is a local folder on each worker. It must never get the only copy of a record. */
+/** Starts a cluster whose scribes have small disks. Only the first `workers` of its three workers run. */
+async function startSmall(world: World, workers: number, tiering = true) {
+  const cluster = new Cluster(world, LEDGER, 3);
+  const flushing = { flushBytes: 128 * KIBIBYTE, flushMillis: 500 };
+  const machine = cluster.operator.load('logs.js').NAMED_LOGS;
+  cluster.workerOptions = { archive: { ...ARCHIVE, tiering }, machine, flushing };
+  await cluster.format();
+  for (const scribe of cluster.scribes) {
+    cluster.startScribe(scribe);
+    cluster.diskOf(scribe).capacityBytes = DISK_BYTES;
+  }
+  for (const worker of cluster.workers.slice(0, workers)) cluster.startWorker(worker);
+  const bulk = (await new LogWorkload(cluster).connect('bulk')).log('bulk');
+  const coldThrough = (): number => leaderOf(cluster)?.configuration.coldThrough ?? 0;
+  let count = 0;
+  /** Appends records until `isDone`. An append fails if the disks are full, and the next one is then tried. */
+  const writeUntil = async (what: string, isDone: () => boolean): Promise<void> => {
+    for (const end = count + 1000; !isDone(); await world.sleep(100)) {
+      demand(count < end, PROGRESS, () => `${what}: ${archiveStats(leaderOf(cluster))?.progress?.lastError}`);
+      await codeOf(bulk.append(recordOf(++count)));
+    }
+  };
+  const demandAlarm = async (): Promise<void> => {
+    const isTold = await world.until(20_000, async () => (await cluster.alarms()).includes('failing-archive'));
+    demand(isTold, 'healthy-while-archive-fails', () => 'no alarm');
+  };
+  return {
+    cluster,
+    demandAlarm,
+    /** Writes until the leader gives this reason for keeping the data blobs on the scribes. None may become cold. */
+    async demandRefusal(reason: RegExp): Promise<void> {
+      const before = coldThrough();
+      await writeUntil(`no refusal like ${reason}`, () => {
+        demand(coldThrough() <= before, 'record-lost', () => 'data blobs are on one disk only');
+        const error = archiveStats(leaderOf(cluster))?.progress?.lastError ?? '';
+        return error.includes('no data blob leaves') && reason.test(error);
+      });
+      await demandAlarm();
+    },
+    /** Writes until a further data blob has become cold. */
+    async demandEviction(): Promise<void> {
+      const before = coldThrough();
+      await writeUntil('no data blob leaves', () => coldThrough() > before);
+    },
+    async setTiering(isOn: boolean): Promise<void> {
+      const admin = await cluster.connect('admin');
+      await admin.changeMembers({ kind: 'archive', archive: { ...ARCHIVE, tiering: isOn } });
+    },
+    running: (isLeader: boolean) =>
+      cluster.workers.find(({ node }) => node != null && (node.status().role === 'leader') === isLeader)!,
+  };
+}
+
+/**
+ * The archive's path is a local folder on each of two workers. It must never get the only copy of a record, not even
+ * while one worker is away. Only the operator can say that the worker has left for good.
+ */
 export async function unsharedFolder(world: World): Promise<void> {
   world.bucket.isApart = true;
-  const { cluster } = await start(
-    world,
-    (cluster) => {
-      const flushing = { flushBytes: 128 * KIBIBYTE, flushMillis: 500 };
-      cluster.workerOptions = {
-        archive: { ...ARCHIVE, tiering: true },
-        machine: cluster.operator.load('logs.js').NAMED_LOGS,
-        flushing,
-      };
-    },
-    2,
-  );
-  for (const scribe of cluster.scribes) cluster.diskOf(scribe).capacityBytes = DISK_BYTES;
-  const bulk = (await new LogWorkload(cluster).connect('bulk')).log('bulk');
-  const isRefused = () =>
-    /no data blob leaves.*another folder/.test(archiveStats(leaderOf(cluster))?.progress?.lastError ?? '');
-  for (let count = 1; !isRefused(); count++) {
-    await codeOf(bulk.append(recordOf(count)));
-    await world.sleep(100);
-    demand(
-      leaderOf(cluster)?.configuration.coldThrough === undefined,
-      'record-lost',
-      () => 'data blobs are on one disk only',
-    );
-    demand(count < 1000, PROGRESS, () => 'no data blob is due to leave');
-  }
-  const isTold = await world.until(20_000, async () => (await cluster.alarms()).includes('failing-archive'));
-  demand(isTold, 'healthy-while-archive-fails', () => 'no alarm');
+  const startsWithTiering = world.random.chance(0.5);
+  const stage = await startSmall(world, 2, startsWithTiering);
+  const { cluster, demandRefusal, running, setTiering } = stage;
+  if (startsWithTiering) await demandRefusal(/another folder/);
+  else await stage.demandAlarm();
+  const away = running(false);
+  cluster.kill(away);
+  await setTiering(true);
+  await demandRefusal(/not connected now/);
+
+  world.note('the two workers take turns, so that the new leader never meets the old one');
+  cluster.kill(running(true));
+  cluster.startWorker(away);
+  await world.until(20_000, () => leaderOf(cluster) !== undefined);
+  await demandRefusal(/not connected now/);
+  await world.sleep(REMEMBERED_MILLIS + 10_000);
+  await demandRefusal(/turn tiering off and on again/);
+
+  await setTiering(false);
+  await setTiering(true);
+  await stage.demandEviction();
+}
+
+/** Each server has a host of its own, and the workers that use the archive's folder come and go. */
+export async function changingArchiveWorkers(world: World): Promise<void> {
+  world.hasOneHost = false;
+  const { cluster, demandRefusal, demandEviction } = await startSmall(world, 1);
+  const [, second, third] = cluster.workers;
+  await demandRefusal(/may be lost with it/);
+
+  world.note('a second worker shows that the folder is shared, and leaves');
+  cluster.startWorker(second!);
+  await demandEviction();
+  cluster.kill(second!);
+  await world.sleep(10_000);
+  await demandEviction();
+
+  world.note('a later worker cannot use the folder, and leaves for good');
+  world.bucket.forbidden = third!.name;
+  cluster.startWorker(third!);
+  await world.sleep(10_000);
+  cluster.kill(third!);
+  await demandRefusal(/not connected now.*forgotten after/);
+  await world.sleep(REMEMBERED_MILLIS);
+  await demandEviction();
 }

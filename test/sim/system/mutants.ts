@@ -399,8 +399,24 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     scenario: 'unsharedFolder',
     caughtBy: 'record-lost',
     seed: 1,
+    patches: [{ file: 'ops/archive/service/access-check.js', find: 'marks.has(worker.incarnation)', replace: 'true' }],
+  },
+  {
+    name: 'the leader checks the archive only against the workers that are connected now',
+    scenario: 'unsharedFolder',
+    caughtBy: 'record-lost',
+    seed: 1,
     patches: [
-      { file: 'ops/archive/service/access-check.js', find: 'if (withoutMark.length === 0)', replace: 'if (true)' },
+      { file: 'ops/archive/service/access-check.js', find: 'configuration().archiveWorkers ?? []', replace: '[]' },
+    ],
+  },
+  {
+    name: "data blobs leave the scribes for a folder that no other host than the lone worker's has seen",
+    scenario: 'changingArchiveWorkers',
+    caughtBy: 'record-lost',
+    seed: 1,
+    patches: [
+      { file: 'ops/archive/service/access-check.js', find: 'if (!isFolder(setting) ||', replace: 'if (true ||' },
     ],
   },
   {

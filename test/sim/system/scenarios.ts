@@ -10,7 +10,7 @@ import { archive, archivedDataBlobs, archiveGaps, archiveLosses, archiveRetentio
 import { busyDataBlobs, missedDataBlobs, slowNewcomer } from './catch-up-scenarios.ts';
 import { agedSnapshot, clocks, foundersClock, loneClock, restorersClock } from './clock-scenarios.ts';
 import { SNAPSHOT_LOG_BYTES } from './cluster.ts';
-import { coldDataBlobs, unsharedFolder } from './cold-scenario.ts';
+import { changingArchiveWorkers, coldDataBlobs, unsharedFolder } from './cold-scenario.ts';
 import { Process } from './edges/process.ts';
 import { epochs, heldRestore } from './epoch-scenarios.ts';
 import { everyFleetAct, fleetLife } from './fleet-scenarios.ts';
@@ -577,6 +577,7 @@ export const SCENARIOS = {
   foreignDataBlobs,
   coldDataBlobs,
   unsharedFolder,
+  changingArchiveWorkers,
   coldExport,
   survivorAhead,
   survivorBehind,

@@ -24,6 +24,8 @@ export class World {
   readonly network: Network;
   readonly files = new Files();
   readonly bucket = new Bucket();
+  /** Whether all processes report the same host name. If false, each process is named as its own host. */
+  hasOneHost = true;
   readonly exported = new Bucket();
   /** The capacity of disks that are formatted from now on. */
   newDiskBytes = 2 ** 40;

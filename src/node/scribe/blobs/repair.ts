@@ -172,7 +172,9 @@ export class BlobRepair {
     // RANGE_GONE is not a failure: the other scribes have deleted that blob since they listed it.
     const failures = errors.filter((error) => codeOf(error) !== 'RANGE_GONE');
     const answered = Math.min(answers.length, described.answers.length);
-    this.hasCaughtUp = 2 * answered >= links.length && hasDataBlobs && failures.every(isLost);
+    // With a commit quorum below a majority, half of the scribes may all lack a blob that a quorum has stored.
+    const hasHeardEnough = answered >= Math.min(links.length, Math.max(enough, links.length / 2));
+    this.hasCaughtUp = hasHeardEnough && hasDataBlobs && failures.every(isLost);
     // A file is "unknown" if its metadata is damaged, so that the scribe cannot tell what it holds. Delete unknown
     // files only when they cannot be needed: all scribes have answered, and no blob is missing here.
     if (answered > 0 && answered === links.length && hasDataBlobs && errors.length === 0 && !this.#isStartMissing) {

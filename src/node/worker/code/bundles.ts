@@ -25,6 +25,8 @@ export interface BundlePlace {
   readonly access: Access;
   readonly scribes: readonly string[];
   readonly signal: AbortSignal;
+  /** How many scribes must lack a bundle to show that it is not stored (`answersForAbsence`), if that is known. */
+  readonly minAnswers?: number | undefined;
 }
 
 /** Returns why this worker must not run the stored bundle; null if the bundle is trusted. */
@@ -117,5 +119,5 @@ async function signedBefore(place: BundlePlace, { hash }: Bundle): Promise<Store
   return null;
 }
 
-const candidates = ({ access, scribes, signal }: BundlePlace, hash: string): AsyncIterable<StoredBundle> =>
-  readBundles(access, scribes, hash, MAX_BUNDLE_BYTES, signal);
+const candidates = ({ access, scribes, signal, minAnswers }: BundlePlace, hash: string): AsyncIterable<StoredBundle> =>
+  readBundles(access, scribes, hash, MAX_BUNDLE_BYTES, signal, minAnswers);

@@ -136,7 +136,7 @@ class Archiver implements BuiltInService {
     if (setting === undefined) void this.#configureArchive();
     else if (this.#uploader === null)
       this.#uploader = new Uploader(this.#worker, setting, this.#own, {
-        mayEvict: () => this.#accessCheck.check(setting),
+        mayEvict: () => this.#accessCheck.check(configuration().archive ?? setting),
         suspects: () => this.#suspects,
       });
     else this.#uploader.setting = setting;

@@ -58,7 +58,7 @@ export interface TieringParts {
    * would delete the data blobs of this cluster.
    */
   holdsWriterLock(): Promise<boolean>;
-  /** Resolves with true if every worker can read the archive. Otherwise resolves with false, or rejects to say why. */
+  /** Resolves with true if every worker shares the archive. Otherwise resolves with false, or rejects to say why. */
   mayEvict(): Promise<boolean>;
 }
 

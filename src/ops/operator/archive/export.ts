@@ -9,7 +9,7 @@ import { membersOf } from '../../../core/quorum.ts';
 import type { ArchiveSetting, Configuration } from '../../../core/types.ts';
 import { readBlob } from '../../../net/rpc/blobs.ts';
 import type { FoundDataBlob } from '../../../net/rpc/data-blobs.ts';
-import { readBundles, storageOf } from '../../../net/rpc/objects.ts';
+import { answersForAbsence, readBundles, storageOf } from '../../../net/rpc/objects.ts';
 import { listSnapshots, readSnapshot } from '../../../net/rpc/snapshots.ts';
 import { decodeBundle, MAX_BUNDLE_BYTES } from '../../../node/machine/programs/stored-bundle.ts';
 import { sizeOf } from '../../../wire/blob.ts';
@@ -60,12 +60,13 @@ export async function exportSnapshot(contacts: Contacts, url: string, options: E
   const configuration = await configurationOf(contacts);
   const { archive: setting } = configuration;
   const scribes = membersOf(configuration).map(({ address }) => address);
+  const minAnswers = answersForAbsence(configuration);
   const target = openOwnArchive(url, contacts.clusterId, key);
   const archive = setting && openOwnArchive(setting.url, contacts.clusterId, setting.keyId === undefined ? null : key);
   try {
     await assertUnused(checkStoreUrl(url), target, setting);
     const exported = await withHeldDataBlobs(contacts, storageOf(configuration), async (dataBlobsAt) => {
-      const { snapshot, dataBlobs } = await chooseSnapshot(contacts, scribes, dataBlobsAt);
+      const { snapshot, dataBlobs } = await chooseSnapshot(contacts, scribes, minAnswers, dataBlobsAt);
       let dataBlobBytes = 0;
       let done = 0;
       for (const [id, found] of dataBlobs) {
@@ -74,7 +75,7 @@ export async function exportSnapshot(contacts: Contacts, url: string, options: E
         dataBlobBytes += sizeOf(parts);
         progress('writing the data blobs of named logs', ++done / dataBlobs.size);
       }
-      await putBundle(target, snapshot, contacts, scribes);
+      await putBundle(target, snapshot, contacts, scribes, minAnswers);
       async function* blocks(): AsyncGenerator<Uint8Array, void> {
         let read = 0;
         for await (const block of readSnapshot(contacts, scribes, snapshot)) {
@@ -116,9 +117,10 @@ async function assertUnused(url: string, target: Archive, setting: ArchiveSettin
 async function chooseSnapshot(
   contacts: Contacts,
   scribes: readonly string[],
+  minAnswers: number,
   dataBlobsAt: DataBlobsAt,
 ): Promise<{ readonly snapshot: Snapshot; readonly dataBlobs: NeededDataBlobs }> {
-  let snapshot = (await listSnapshots(contacts, scribes))[0]?.snapshot;
+  let snapshot = (await listSnapshots(contacts, scribes, undefined, minAnswers))[0]?.snapshot;
   if (snapshot === undefined)
     throw new ScriptoriumError('SNAPSHOT_REFUSED', 'no scribe has a snapshot yet; run `snapshot take` first');
   let dataBlobs = await dataBlobsAt(snapshot.id.index);
@@ -185,9 +187,10 @@ async function putBundle(
   { code }: Snapshot,
   contacts: Contacts,
   scribes: readonly string[],
+  minAnswers: number,
 ): Promise<void> {
   if (!hasBundle(code)) return;
-  for await (const stored of readBundles(contacts, scribes, code.hash, MAX_BUNDLE_BYTES))
+  for await (const stored of readBundles(contacts, scribes, code.hash, MAX_BUNDLE_BYTES, undefined, minAnswers))
     if (decodeBundle(stored, code.hash) !== null) return await target.putBundle(code.hash, stored);
 }
 

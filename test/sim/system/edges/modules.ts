@@ -103,7 +103,7 @@ export function modulesFor(owner: Process): (name: string) => unknown {
     'node:timers/promises': () => ({ setTimeout: (millis: number) => owner.later(millis, () => {}) }),
     'node:os': () => ({
       availableParallelism: () => 4,
-      hostname: () => 'simulated',
+      hostname: () => (world.hasOneHost ? 'simulated' : owner.name),
       release: () => '6',
       cpus: () => [],
       totalmem: () => 8 * GIBIBYTE,
