@@ -82,6 +82,8 @@ describe('the members of a running cluster', () => {
         const changed = await members(cluster, 'replace', '--id', 'c');
         assert.deepEqual(described(changed), ['a voter ok', 'b voter ok', 'c voter ok']);
         assert.equal(changed.changing, false);
+        const repeated = await members(cluster, 'replace', '--id', 'c');
+        assert.deepEqual(described(repeated), described(changed), 'the command can be repeated');
         await load.moreWrites(WRITES_BETWEEN);
         // From here on, every write needs the new scribe.
         await cluster.process('b').killHard();
@@ -105,6 +107,9 @@ describe('the members of a running cluster', () => {
         await load.moreWrites(WRITES_BETWEEN);
         assert.deepEqual(await leaderOf(cluster), { id, term });
         assert.deepEqual(described(await members(cluster, 'list')), ['a voter ok', 'b voter ok', 'd voter ok']);
+        // The command can be repeated, although no scribe is called c any more.
+        await members(cluster, 'replace', '--id', 'c', '--non-voter', address);
+        await members(cluster, 'replace', '--id', 'c');
         // Restarted workers know only the cluster file, and reach the old scribe first. Its configuration is outdated.
         const ids = cluster.workers.map((worker) => worker.id);
         await Promise.all([...ids, 'a', 'b', 'd'].map((one) => cluster.process(one).killHard()));

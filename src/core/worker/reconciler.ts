@@ -1,5 +1,5 @@
 /**
- * Makes the members of a cluster follow the nodes' lists of peers (R32). Hosts come and go, and an operator changes the
+ * Makes the members of a cluster follow the nodes' lists of peers (R34). Hosts come and go, and an operator changes the
  * lists one node at a time. If nodes only joined and never left, dead voters would pile up until no quorum is left. So
  * the leader compares the lists with the configuration, and takes one step at a time. In the order of urgency:
  * 1. It cancels a change whose new scribe does not finish joining, or holds up the replacement of a silent voter.
@@ -281,14 +281,14 @@ export class Reconciler {
       ...scribes.filter((it) => !isSilent(seen, it)).flatMap((it) => this.#removal(seen, it) ?? []),
     ];
     const dead = scribes.find((it) => isSilent(seen, it));
-    if (dead !== undefined && seen.spareAddresses.length > 0) {
-      const decision = this.#replacementBySpare(seen, dead);
-      if (isStep(decision)) decisions.push(decision);
-      else decisions.unshift({ ...decision, isForSpare: true });
-    }
-    const step = decisions.find(isStep);
-    if (step !== undefined && !seen.isCommitted) return wait('the last change of the members is not committed yet');
-    return step ?? decisions[0] ?? { kind: 'none' };
+    const bySpare =
+      dead === undefined || seen.spareAddresses.length === 0 ? null : this.#replacementBySpare(seen, dead);
+    const step = [...decisions, ...(bySpare === null ? [] : [bySpare])].find(isStep);
+    if (step !== undefined)
+      return seen.isCommitted ? step : wait('the last change of the members is not committed yet');
+    if (bySpare?.kind === 'wait') return { ...bySpare, isForSpare: true };
+    // A voter often stays only because a newcomer cannot take its place, so the newcomer's reason says the most.
+    return admissions[0]?.decision ?? decisions[0] ?? { kind: 'none' };
   }
 
   /** Plans the admission of each newcomer, as if no change were open. */

@@ -116,6 +116,18 @@ export function adminOfNode(node: AdminNode, ports: Readonly<Record<string, Repo
   };
 }
 
+/** Returns the admin data of a node that runs only a scribe. The node gets a new scribe if it joins its cluster anew. */
+export function adminOfScribeNode(node: AdminNode): Answers {
+  const ofScribe = perServer((scribe: ScribeNode) => adminOfScribe(scribe, scribe.security));
+  return {
+    advertised: node.address,
+    whyNotReady: () => node.whyNotReady(),
+    status: () => ofScribe(node.scribe)?.status() ?? { notReady: node.whyNotReady() },
+    metrics: async () => (await ofScribe(node.scribe)?.metrics()) ?? [],
+    cluster: () => ofScribe(node.scribe)?.cluster() ?? null,
+  };
+}
+
 /** Memoizes `make` for each server, so that all requests share one `Answers` and its cached overview of the cluster. */
 function perServer<Server extends object>(make: (server: Server) => Answers) {
   const made = new WeakMap<Server, Answers>();

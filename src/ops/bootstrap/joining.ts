@@ -158,7 +158,7 @@ const isAlone = ({ configuration, storageUuid }: ScribeStatus): boolean =>
  * Returns why a removed scribe does not join again, as the end of a sentence; null if it does.
  * @param isInvited - Whether the scribe has been restarted since its removal, or has been off all lists since.
  */
-export function whyStaysOut(
+function whyStaysOut(
   { isListed, isDispensable }: Pick<JoinAnswer, 'isListed' | 'isDispensable'>,
   isInvited: boolean,
 ): string | null {

@@ -82,4 +82,38 @@ export const NODE_MUTANTS: readonly SystemMutant[] = [
     seed: 1,
     patches: patch('naming', 'if (isIdFree(', 'if (true || isIdFree('),
   },
+  {
+    name: 'a newcomer is added beside the dead voter that it was to replace',
+    scenario: 'replacedHosts',
+    caughtBy: 'mistake-unnoticed',
+    seed: 1,
+    patches: [{ file: 'core/worker/reconciler.js', find: 'if (omitted !== undefined)', replace: 'if (false)' }],
+  },
+  {
+    name: 'the leader dials a replaced scribe for ever',
+    scenario: 'replacedHosts',
+    caughtBy: 'replaced-scribe-called',
+    seed: 1,
+    patches: [{ file: 'core/worker/followers.js', find: 'now >= this.#farewellUntil', replace: 'false' }],
+  },
+  {
+    name: 'a change waits for ever for a silent scribe',
+    scenario: 'abandonedNewcomers',
+    caughtBy: 'change-never-ends',
+    seed: 1,
+    patches: [
+      {
+        file: 'core/worker/reconciler.js',
+        find: 'this.#silent.hasLasted(joiner, limits.silent, now)',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'a node that an operator has removed joins again without a restart',
+    scenario: 'returningNode',
+    caughtBy: 'mistake-unnoticed',
+    seed: 1,
+    patches: [{ file: 'ops/bootstrap/joining.js', find: 'if (!isInvited)', replace: 'if (false)' }],
+  },
 ];

@@ -33,6 +33,7 @@ import {
   stalledExchange,
   wipedNode,
 } from './node-scenarios.ts';
+import { abandonedNewcomers, replacedHosts, returningNode } from './reconciler-scenarios.ts';
 import { coldExport, survivorAhead, survivorBehind } from './recovery-scenarios.ts';
 import {
   divergedReplay,
@@ -587,6 +588,9 @@ export const SCENARIOS = {
   movedNodes,
   movedWhileGrowing,
   mislistedNode,
+  replacedHosts,
+  abandonedNewcomers,
+  returningNode,
   fleetLife,
   everyFleetAct,
 };

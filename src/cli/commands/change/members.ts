@@ -135,15 +135,20 @@ async function show(access: Access, { status }: Leader, asJson: boolean): Promis
 
 /**
  * Requests the membership change that `choose` returns, waits until it is complete, and prints the members. A change
- * that makes the loss of one zone more harmful is refused unless `--allow-zone-risk` is given.
+ * that makes the loss of one zone more harmful is refused unless `--allow-zone-risk` is given. `choose` returns null
+ * if there is nothing to change.
  */
 async function carryOut(
   settings: Settings<typeof contactOptions & typeof changeOptions>,
-  choose: (configuration: IndexedConfiguration, access: Access) => Promise<MembershipChange>,
+  choose: (configuration: IndexedConfiguration, access: Access) => Promise<MembershipChange | null>,
 ): Promise<number> {
   const known = await contacts(settings);
   const leader = await findLeader(known);
   const change = await choose(leader.status.configuration, known);
+  if (change === null) {
+    await show(known, leader, settings.json);
+    return EXIT.done;
+  }
   const risk = await whyWorseLayout(known, leader.status, change);
   if (risk !== null && !settings.allowZoneRisk)
     throw new ScriptoriumError(
@@ -272,12 +277,21 @@ const replaceMember = defineCommand({
     return await carryOut(settings, async (configuration, access) => {
       const old = membersOf(configuration).find(({ scribeId }) => scribeId === scribe);
       const where = settings.nonVoter ?? old?.address;
-      if (where === undefined) throw badOption(`--id: no scribe is called ${scribe}; run \`members list\` for the ids`);
+      if (where === undefined) {
+        // A repeated command finds the old id gone if the new scribe has another id.
+        const members = await describeMembers(access, configuration);
+        if (members.some((member) => durableOf(member) === null))
+          throw badOption(`--id: no scribe is called ${scribe}; run \`members list\` for the ids`);
+        note(`no scribe is called ${scribe}, and the disk of every member answers, so nothing is left to replace`);
+        return null;
+      }
       const joining = await joiningMember(where, access, configuration, scribe);
+      if (joining.storageUuid === old?.storageUuid && where !== old.address)
+        throw badOption(`scribe ${scribe} has its old disk at ${where}; to change its address, run \`members moved\``);
       if (joining.storageUuid === old?.storageUuid)
-        throw badOption(
-          `scribe ${scribe} runs on the disk that the configuration names; to replace it, give the address of the ` +
-            'new scribe as --non-voter; to change only its address, run `members moved`',
+        note(
+          `the disk at ${where} already is the member ${scribe}; to replace that disk, give the address of another ` +
+            'scribe as --non-voter',
         );
       return { kind: 'replace', scribeId: scribe, member: joining };
     });

@@ -16,7 +16,7 @@ import { waitForAddresses } from '../../../net/late-addresses.ts';
 import { describeTransport } from '../../../net/links/links.ts';
 import { ScribeNode } from '../../../node/scribe/node.ts';
 import { startAdminServer } from '../../../ops/admin/admin-server.ts';
-import { adminOfScribe } from '../../../ops/admin/nodes.ts';
+import { adminOfScribe, adminOfScribeNode } from '../../../ops/admin/nodes.ts';
 import { formatNonVoter, readClusterFile } from '../../../ops/operator/files/cluster-file.ts';
 import type { WriteOptions } from '../../../storage/journal-types.ts';
 import { defineCommand, EXIT } from '../../command.ts';
@@ -205,7 +205,7 @@ async function byFile(settings: Settings<typeof options>, dir: string, log: Logg
     await formatNonVoter(cluster!, name, dir, { allowBuffered, segmentBytes: segmentBytes! });
     return await start(place);
   });
-  return { node, security, ended: node.failed, whyNotReady: () => node.status().notReady, stop: () => node.stop() };
+  return { node, security, ended: node.failed, answers: adminOfScribe(node, security), stop: () => node.stop() };
 }
 
 /**
@@ -221,7 +221,7 @@ async function byPeers(settings: Settings<typeof options>, dir: string, log: Log
     node: servers.scribe!,
     security: servers.security,
     ended,
-    whyNotReady: () => servers.whyNotReady(),
+    answers: adminOfScribeNode(servers),
     stop: () => servers.stop(),
   };
 }
@@ -244,10 +244,8 @@ export const scribe = defineCommand({
       throw badOption('--peer-count requires --peers');
     const running = await (isByPeers(settings) ? byPeers : byFile)(settings, dir, log);
     if (running === null) return EXIT.done;
-    const { node, security, ended, whyNotReady, stop } = running;
-    const answers = adminOfScribe(node, security);
-    const starting =
-      admin === undefined ? null : startAdminServer({ ...splitAddress(admin), security, ...answers, whyNotReady });
+    const { node, security, ended, answers, stop } = running;
+    const starting = admin === undefined ? null : startAdminServer({ ...splitAddress(admin), security, ...answers });
     const adminServer = starting === null ? null : await orStop(starting, stop);
     const { scribeId, state, links } = node.status();
     const waits = state === 'not-member' ? ', and is not a member yet' : '';
