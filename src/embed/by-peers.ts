@@ -483,12 +483,11 @@ export class Servers {
     while (!signal.aborted) {
       const scribe = this.scribe!;
       const { clusterId } = scribe;
-      const contacts = async () => ({
-        clusterId,
-        security: await this.operatorIn(clusterId),
-        scribes: this.#scribes,
-        workers: [],
-      });
+      let security: Security | undefined;
+      const contacts = async () => {
+        security ??= await this.operatorIn(clusterId);
+        return { clusterId, security, scribes: this.#scribes, workers: [] };
+      };
       const { directory } = role;
       await new Joining({ scribe, directory, contacts, waiter: this.#joiner, log: this.#plan.log }).run();
       await this.started;
@@ -497,7 +496,7 @@ export class Servers {
       this.scribe = null;
       this.#joiner.end();
       await scribe.stop();
-      await this.#runScribe(role, localVolume, true);
+      await this.#despiteShortage(() => this.#runScribe(role, localVolume, true));
     }
   }
 

@@ -69,7 +69,7 @@ export class PeerLists {
     const members = membersOf(seen.configuration).filter(({ storageUuid }) => seen.alive.has(storageUuid));
     const newcomers = seen.newcomers.filter((newcomer) => answerOf(seen, newcomer) !== undefined);
     const ofScribes = [...members, ...newcomers].map(({ scribeId, storageUuid }) => {
-      const { peers = null, delisted = [] } = seen.scribes.find((it) => it.storageUuid === storageUuid) ?? {};
+      const { peers = null, delisted = [] } = seen.scribes.find((scribe) => scribe.storageUuid === storageUuid) ?? {};
       return { name: scribeId, owner: storageUuid, peers, delisted };
     });
     const ofWorkers = seen.workerLists.map(({ workerId, peers }) => ({
@@ -94,8 +94,8 @@ export class PeerLists {
   names(peers: readonly string[] | null, { storageUuid, address }: ScribeMember): boolean {
     if (peers === null) return true;
     const { scribes, configuration } = this.#seen;
-    if (scribes.some((it) => it.storageUuid === storageUuid && peers.includes(it.address))) return true;
-    const isTaken = scribes.some((it) => it.address === address && isMember(configuration, it.storageUuid));
+    if (scribes.some((scribe) => scribe.storageUuid === storageUuid && peers.includes(scribe.address))) return true;
+    const isTaken = scribes.some((scribe) => scribe.address === address && isMember(configuration, scribe.storageUuid));
     return peers.includes(address) && !isTaken;
   }
 

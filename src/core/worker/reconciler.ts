@@ -64,7 +64,7 @@ type Step = {
 };
 
 /** What the leader tells a scribe that asks about its membership. */
-export interface Standing {
+export interface JoinVerdict {
   readonly isMember: boolean;
   /** What a newcomer waits for, as a text for the operator. */
   readonly why: string;
@@ -163,8 +163,8 @@ export class Reconciler {
   }
 
   /** Says where a scribe stands according to the last observation. Call this only after `observe`. */
-  standingOf(scribe: ScribeMember): Standing {
-    assert(this.#last !== null, 'a standing follows from an observation');
+  verdictOn(scribe: ScribeMember): JoinVerdict {
+    assert(this.#last !== null, 'a verdict follows from an observation');
     const { configuration, isCommitted, healthy, lists } = this.#last;
     const isIn = isMember(configuration, scribe.storageUuid);
     const otherwise = isIn ? 'it is copying the log' : 'the leader has not considered it yet';
@@ -189,10 +189,10 @@ export class Reconciler {
     // No scribe counts as healthy during a membership change. So after each change, the scribes must be healthy for the
     // whole calm time again before a spare replaces the next scribe.
     const healthy = isStable(configuration) ? configuration.scribes : [];
-    const isFailedSpare = (it: ScribeMember): boolean =>
-      it === joiner && !seen.spares.some(({ storageUuid }) => storageUuid === it.storageUuid);
+    const isFailedSpare = (scribe: ScribeMember): boolean =>
+      scribe === joiner && !seen.spares.some(({ storageUuid }) => storageUuid === scribe.storageUuid);
     this.#silent.note(
-      members.filter((it) => isSilent(seen, it)),
+      members.filter((scribe) => isSilent(seen, scribe)),
       now,
     );
     this.#healthy.note(
@@ -200,7 +200,7 @@ export class Reconciler {
       now,
     );
     this.#unlisted.note(
-      configuration.scribes.filter((it) => seen.lists.isUnlisted(it)),
+      configuration.scribes.filter((scribe) => seen.lists.isUnlisted(scribe)),
       now,
     );
     this.#ready.note(seen.spares, now);
@@ -222,7 +222,7 @@ export class Reconciler {
       return;
     }
     const { storageUuid } = joiner;
-    const progress = scribes.find((it) => it.storageUuid === storageUuid)?.progress;
+    const progress = scribes.find((scribe) => scribe.storageUuid === storageUuid)?.progress;
     if (before?.storageUuid !== storageUuid) this.#joiner = { storageUuid, progress, progressAt: now, undoneAs: null };
     else if (progress !== undefined && progress !== before.progress)
       Object.assign(before, { progress, progressAt: now });
@@ -251,11 +251,13 @@ export class Reconciler {
       return { ...wait(`spare ${joiner.scribeId} is copying the log`), isForSpare: true };
     }
     const who = `scribe ${joiner.scribeId} at ${joiner.address}`;
-    const isMute = isSilent(seen, joiner);
-    const copying = wait(isMute ? `${who} is being added, but does not answer` : `${who} is still copying the log`);
+    const isJoinerSilent = isSilent(seen, joiner);
+    const copying = wait(
+      isJoinerSilent ? `${who} is being added, but does not answer` : `${who} is still copying the log`,
+    );
     if (seen.lists.isEmpty) return copying;
     const cancelled = `the addition of ${who} is cancelled`;
-    if (isMute && seen.scribes.some(({ address }) => address === joiner.address))
+    if (isJoinerSilent && seen.scribes.some(({ address }) => address === joiner.address))
       return undo(`${cancelled}, because another disk answers at its address`);
     const waiting = admissions.filter(({ decision }) => isStep(decision));
     const limits = waiting.length > 0 ? JOINING_MILLIS.awaited : JOINING_MILLIS.alone;
@@ -263,7 +265,7 @@ export class Reconciler {
     if (now - tracked.progressAt >= limits.stalled * 2 ** this.#stallsOf(joiner))
       return undo(`${cancelled}, because it has stopped copying`, 'stalled');
     const goal = configuration.target?.scribes ?? [];
-    const isRepair = configuration.scribes.some((it) => isSilent(seen, it) && !holds(goal, it));
+    const isRepair = configuration.scribes.some((scribe) => isSilent(seen, scribe) && !holds(goal, scribe));
     const urgent = waiting.find(({ repairs }) => repairs !== undefined)?.repairs;
     if (urgent !== undefined && !isRepair) return undo(`${cancelled}, so that ${urgent.scribeId} is replaced first`);
     return copying;
@@ -276,11 +278,11 @@ export class Reconciler {
     const { scribes } = seen.configuration;
     const decisions = [
       ...admissions.filter(({ repairs }) => repairs !== undefined).map(({ decision }) => decision),
-      ...scribes.filter((it) => isSilent(seen, it)).flatMap((it) => this.#removal(seen, it) ?? []),
+      ...scribes.filter((scribe) => isSilent(seen, scribe)).flatMap((scribe) => this.#removal(seen, scribe) ?? []),
       ...admissions.filter(({ repairs }) => repairs === undefined).map(({ decision }) => decision),
-      ...scribes.filter((it) => !isSilent(seen, it)).flatMap((it) => this.#removal(seen, it) ?? []),
+      ...scribes.filter((scribe) => !isSilent(seen, scribe)).flatMap((scribe) => this.#removal(seen, scribe) ?? []),
     ];
-    const dead = scribes.find((it) => isSilent(seen, it));
+    const dead = scribes.find((scribe) => isSilent(seen, scribe));
     const bySpare =
       dead === undefined || seen.spareAddresses.length === 0 ? null : this.#replacementBySpare(seen, dead);
     const step = [...decisions, ...(bySpare === null ? [] : [bySpare])].find(isStep);
@@ -320,7 +322,7 @@ export class Reconciler {
     });
     // A new disk at the address of a silent voter replaces the voter's lost disk, whatever the lists and zones say.
     const former = configuration.scribes.filter(({ address }) => address === member.address);
-    const lost = former.find((it) => isSilent(seen, it));
+    const lost = former.find((scribe) => isSilent(seen, scribe));
     if (lost !== undefined) {
       const refusal = whyRefused(configuration, replacing(lost).change);
       return refusal === null ? { decision: replacing(lost), repairs: lost } : waits(refusal);
@@ -334,15 +336,19 @@ export class Reconciler {
           'a certificate from an authority, with a certificate for another id',
       );
 
-    const leaving = configuration.scribes.filter((it) => lists.isUnlisted(it) && this.#whyStays(seen, it) === null);
+    const leaving = configuration.scribes.filter(
+      (scribe) => lists.isUnlisted(scribe) && this.#whyStays(seen, scribe) === null,
+    );
     const silentFirst = leaving.toSorted((one, other) => Number(isSilent(seen, other)) - Number(isSilent(seen, one)));
-    const rejections = silentFirst.map((it) => whyNot(seen, replacing(it).change));
+    const rejections = silentFirst.map((scribe) => whyNot(seen, replacing(scribe).change));
     const replaced = silentFirst[rejections.indexOf(null)];
     if (replaced !== undefined)
       return { decision: replacing(replaced), ...(isSilent(seen, replaced) && { repairs: replaced }) };
 
     // If the newcomer was started in place of a silent voter, then adding the newcomer would leave a dead voter behind.
-    const omitted = configuration.scribes.find((it) => isSilent(seen, it) && !lists.names(answer.peers, it));
+    const omitted = configuration.scribes.find(
+      (scribe) => isSilent(seen, scribe) && !lists.names(answer.peers, scribe),
+    );
     if (omitted !== undefined) {
       const why = this.#whyStays(seen, omitted) ?? rejections[silentFirst.indexOf(omitted)];
       return waits(`it is to replace the silent voter ${omitted.scribeId}, but ${why}`);
@@ -377,7 +383,9 @@ export class Reconciler {
     }
     if (!lists.isDelisted(voter)) return 'it answers, and no other node has taken it off its list';
     // A voter that is cut off may list this voter, and a voter that lacks data may need this voter's copy.
-    const unwell = seen.configuration.scribes.filter((it) => it !== voter && !seen.healthy.has(it.storageUuid));
+    const unwell = seen.configuration.scribes.filter(
+      (scribe) => scribe !== voter && !seen.healthy.has(scribe.storageUuid),
+    );
     return unwell.length === 0 ? null : `${names(unwell)} must first be healthy`;
   }
 
@@ -398,7 +406,7 @@ export class Reconciler {
       return waits('the lists name a scribe that has not joined yet; start that scribe, or shorten the lists');
     const change = { kind: 'remove', scribeId: voter.scribeId } as const;
     // A dead voter protects against the loss of no zone.
-    const staying = configuration.scribes.filter((it) => !lists.isUnlisted(it));
+    const staying = configuration.scribes.filter((scribe) => !lists.isUnlisted(scribe));
     const rejection = isDead ? whyRefused(configuration, change) : whyNot(seen, change, staying);
     if (rejection !== null) return waits(rejection);
     return { kind: 'remove', change, what: `scribe ${voter.scribeId} is removed, because no other node lists it` };
@@ -409,7 +417,7 @@ export class Reconciler {
     assert(isSilent(seen, dead), 'a spare does not replace a scribe that is alive');
     const stays = `scribe ${dead.scribeId} is not replaced`;
     const unwell = configuration.scribes.filter(
-      (it) => it !== dead && !this.#healthy.hasLasted(it, this.#calmMillis, now),
+      (scribe) => scribe !== dead && !this.#healthy.hasLasted(scribe, this.#calmMillis, now),
     );
     if (!this.#silent.hasLasted(dead, this.#afterMillis, now))
       return wait(`${stays} until it has been dead for ${this.#afterMillis / 1000} s`);
@@ -417,7 +425,7 @@ export class Reconciler {
       return wait(`${stays}: ${names(unwell)} must first be healthy for a while, to rule out a partition`);
     if (!seen.hasAllWorkerAnswers) return wait(`${stays}: a worker has not reported whether it reaches that scribe`);
     let why = 'no spare has been ready for long enough';
-    for (const member of seen.spares.filter((it) => this.#ready.hasLasted(it, this.#calmMillis, now))) {
+    for (const member of seen.spares.filter((scribe) => this.#ready.hasLasted(scribe, this.#calmMillis, now))) {
       const change = { kind: 'replace', scribeId: dead.scribeId, member } as const;
       const rejection = whyRefused(configuration, change) ?? whyWorse(configuration, change, seen.zoneOf);
       if (rejection === null)
@@ -431,7 +439,7 @@ export class Reconciler {
 const isSilent = ({ alive }: Observation, { storageUuid }: ScribeMember): boolean => !alive.has(storageUuid);
 
 const holds = (scribes: readonly ScribeMember[], { storageUuid }: ScribeMember): boolean =>
-  scribes.some((it) => it.storageUuid === storageUuid);
+  scribes.some((scribe) => scribe.storageUuid === storageUuid);
 
 /** Returns the scribe that is joining as a non-voter. A change adds at most one scribe. */
 const joinerOf = (configuration: Configuration): ScribeMember | undefined =>
@@ -440,7 +448,8 @@ const joinerOf = (configuration: Configuration): ScribeMember | undefined =>
 /** Returns the scribes that a newcomer lists. An address at which no scribe answers stands for an unknown scribe. */
 const listedBy = ({ scribes }: Observation, { peers }: AnsweringScribe): readonly ScribeMember[] | undefined =>
   peers?.map(
-    (address) => scribes.find((it) => it.address === address) ?? { scribeId: address, storageUuid: address, address },
+    (address) =>
+      scribes.find((scribe) => scribe.address === address) ?? { scribeId: address, storageUuid: address, address },
   );
 
 function whyRefused(configuration: Configuration, change: MembershipChange): string | null {

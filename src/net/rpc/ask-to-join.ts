@@ -1,12 +1,12 @@
 /** The request by which a scribe makes itself known to the leader, and learns where it stands. */
 import { ScriptoriumError } from '../../base/errors.ts';
 import type { Index, ScribeMember, Term } from '../../core/types.ts';
-import type { Standing } from '../../core/worker/reconciler.ts';
+import type { JoinVerdict } from '../../core/worker/reconciler.ts';
 import type { Access } from '../security.ts';
 import { askOnce } from './status-queries.ts';
 
 /** The leader's term and commit index let the scribe tell the answer of a deposed leader from a current answer. */
-export interface JoinAnswer extends Standing {
+export interface JoinAnswer extends JoinVerdict {
   readonly term: Term;
   readonly commitIndex: Index;
 }

@@ -95,9 +95,9 @@ export class Joining {
   async #ask(status: ScribeStatus): Promise<string | typeof DISCARDING | null> {
     const { scribeId, storageUuid, address, state } = status;
     const member = { scribeId, storageUuid, address };
-    const contacts = await this.#options.contacts();
     const { signal } = this.#options.waiter;
     try {
+      const contacts = await this.#options.contacts();
       if (this.#leader === null) {
         const leader = await findLeader(contacts, 0);
         if (leader.status.host.protocol < SINCE.frames.askToJoin!)
@@ -130,6 +130,8 @@ export class Joining {
     this.#wasUnlisted ||= answer.isListed === false;
     const why = whyStaysOut(answer, this.#wasUnlisted || status.tail.index === this.#tailAtStart);
     if (why !== null) return `${REMOVED}, ${why}`;
+    // A blank scribe without peers would form a second cluster.
+    if ((status.peers?.length ?? 0) < 2) return `${REMOVED}, and joins again once it is started with its peers`;
     const foreign = await foreignFilesIn(directory);
     if (foreign.length > 0)
       return `${REMOVED}, and joins again once ${foreign.join(', ')} is moved out of ${directory}`;
@@ -184,7 +186,7 @@ async function askOlderLeader(
   if (!isNewcomer) return `${REMOVED}, and can join again once the leader has been upgraded`;
   const change = changeForOlderLeader({ scribeId, storageUuid, address }, configuration);
   const silent = configuration.scribes.find(
-    (it) => !reaches(leader.status, it.storageUuid) && !peers?.includes(it.address),
+    (voter) => !reaches(leader.status, voter.storageUuid) && !peers?.includes(voter.address),
   );
   if (change.kind === 'add' && silent !== undefined)
     return (
@@ -193,7 +195,7 @@ async function askOlderLeader(
     );
   if (
     change.kind === 'replace' &&
-    configuration.scribes.some((it) => it.address === address && reaches(leader.status, it.storageUuid))
+    configuration.scribes.some((voter) => voter.address === address && reaches(leader.status, voter.storageUuid))
   )
     return `scribe ${change.scribeId} had this address, and its disk still answers`;
   await using client = await Client.connect({ workers: [leader.address], clusterId, tls: security });

@@ -348,24 +348,24 @@ describe('a joining scribe', () => {
   });
 });
 
-describe('the standing of a removed scribe', () => {
+describe('the verdict on a removed scribe', () => {
   const REMOVED: Fleet = { voters: 'abc', lists: all('abcd') };
-  function standingIn(fleet: Fleet, name = 'd') {
+  function verdictIn(fleet: Fleet, name = 'd') {
     const reconciler = new Reconciler(600_000);
     reconciler.observe(observationOf(fleet, 0), 0);
-    return reconciler.standingOf(scribe(name));
+    return reconciler.verdictOn(scribe(name));
   }
 
   test('says whether another node lists it', () => {
-    assert.equal(standingIn(REMOVED).isListed, true);
-    assert.equal(standingIn({ ...REMOVED, lists: { ...all('abc'), d: 'abcd' } }).isListed, false);
-    assert.equal(standingIn({ ...REMOVED, lists: all('ab', 'abc') }).isListed, null, 'c may list it');
+    assert.equal(verdictIn(REMOVED).isListed, true);
+    assert.equal(verdictIn({ ...REMOVED, lists: { ...all('abc'), d: 'abcd' } }).isListed, false);
+    assert.equal(verdictIn({ ...REMOVED, lists: all('ab', 'abc') }).isListed, null, 'c may list it');
   });
 
   test('lets it drop its data only if a quorum has the data, and the removal is committed', () => {
-    assert.equal(standingIn({ ...REMOVED, unhealthy: 'a' }).isDispensable, true);
-    assert.equal(standingIn({ ...REMOVED, unhealthy: 'ab' }).isDispensable, false);
-    assert.equal(standingIn({ ...REMOVED, other: { isCommitted: false } }).isDispensable, false);
-    assert.equal(standingIn(REMOVED, 'c').isDispensable, false, 'c is a member');
+    assert.equal(verdictIn({ ...REMOVED, unhealthy: 'a' }).isDispensable, true);
+    assert.equal(verdictIn({ ...REMOVED, unhealthy: 'ab' }).isDispensable, false);
+    assert.equal(verdictIn({ ...REMOVED, other: { isCommitted: false } }).isDispensable, false);
+    assert.equal(verdictIn(REMOVED, 'c').isDispensable, false, 'c is a member');
   });
 });

@@ -3,8 +3,8 @@
  * spares. While this worker leads, the driver asks the servers for their statuses, passes what it sees to the
  * reconciler, and requests the membership change that the reconciler decides on.
  *
- * The driver looks immediately when a link or the configuration changes, or when a scribe asks to join. Otherwise it
- * looks every second while something is to be done, and every few seconds while the lists agree with the members.
+ * The driver polls immediately when a link or the configuration changes, or when a scribe asks to join. Otherwise it
+ * polls every second while something is to be done, and every few seconds while the lists agree with the members.
  *
  * Whether or not the worker leads, the driver also remembers the zone of each scribe, because a dead scribe can no
  * longer be asked for its zone.
@@ -31,7 +31,7 @@ import type { DriverObserver } from '../driver.ts';
 import type { RunningWorker } from '../running-worker.ts';
 
 /**
- * The pauses between two looks. A worker that only tracks zones looks seldom, because a zone changes only when its
+ * The pauses between two polls. A worker that only tracks zones polls seldom, because a zone changes only when its
  * scribe restarts. `quiet` must be shorter than the gap that the reconciler takes for a pause of the leader.
  */
 const PAUSE_MILLIS = { busy: 1000, quiet: 4000, zones: 10_000 };
@@ -51,7 +51,9 @@ const isIntact = ({ state, noSpace, damaged, objects, dataBlobs }: ScribeStatus)
 
 /** Returns a list of texts from another server's status, or null if the field is absent or malformed. */
 const textsIn = (field: unknown): readonly string[] | null =>
-  Array.isArray(field) && field.length <= MAX_ADDRESSES && field.every((it) => typeof it === 'string') ? field : null;
+  Array.isArray(field) && field.length <= MAX_ADDRESSES && field.every((text) => typeof text === 'string')
+    ? field
+    : null;
 
 const answeringScribe = ({ address, status }: FoundScribe): AnsweringScribe => ({
   scribeId: status.scribeId,
@@ -59,7 +61,7 @@ const answeringScribe = ({ address, status }: FoundScribe): AnsweringScribe => (
   address,
   peers: textsIn(status.peers),
   delisted: textsIn(status.delisted) ?? [],
-  progress: status.durableIndex + status.objects.bytes + status.dataBlobs.bytes,
+  progress: status.receivedBytes ?? status.durableIndex,
   runsMillis: status.history.runsMillis,
   canStore: !status.noSpace && status.state !== 'failed',
 });
@@ -72,17 +74,17 @@ export class ReconcilerDriver implements DriverObserver {
   readonly #reconciler: Reconciler;
   #zones = new Map<StorageUuid, string | null>();
   readonly #newcomers = new Map<StorageUuid, { readonly member: ScribeMember; readonly askedAt: number }>();
-  /** The addresses on the scribes' lists at the last look. A member may answer at such an address after a move. */
+  /** The addresses on the scribes' lists at the last poll. A member may answer at such an address after a move. */
   #listed: readonly string[] = [];
-  /** True if, at the last look, there was nothing to do and every scribe listed every voter. */
+  /** True if, at the last poll, there was nothing to do and every scribe listed every voter. */
   #isQuiet = false;
   /** The term in which the reconciler got its last observation. */
   #observedTerm = 0;
-  /** The look that is running, or the last look. */
-  #looking: Promise<void> = Promise.resolve();
-  /** The look that starts when the running look has ended. All who ask for a look meanwhile share this look. */
-  #nextLook: Promise<void> | null = null;
-  /** True if the next look must give the reconciler an observation, because a scribe waits for its standing. */
+  /** The poll that is running, or the last poll. */
+  #polling: Promise<void> = Promise.resolve();
+  /** The poll that starts when the running poll has ended. All who ask for a poll meanwhile share this poll. */
+  #nextPoll: Promise<void> | null = null;
+  /** True if the next poll must give the reconciler an observation, because a scribe waits for its verdict. */
   #isAsked = false;
   #cancelTimer = (): void => {};
   #decision: Decision = { kind: 'none' };
@@ -104,7 +106,7 @@ export class ReconcilerDriver implements DriverObserver {
     this.#tracksZones = zone !== undefined || spares !== undefined;
     this.#reconciler = new Reconciler(replaceAfterMillis);
     worker.driver.observe(this);
-    if (this.#tracksZones || this.#decides) this.#lookAfter(PAUSE_MILLIS.busy);
+    if (this.#tracksZones || this.#decides) this.#pollAfter(PAUSE_MILLIS.busy);
   }
 
   get status(): Pick<WorkerStatus, 'scribeZones' | 'spares'> {
@@ -126,17 +128,17 @@ export class ReconcilerDriver implements DriverObserver {
     if (!this.#leads) throw driver.notLeader();
     if (isNewcomer && (this.#newcomers.size < MAX_ADDRESSES || this.#newcomers.has(member.storageUuid)))
       this.#newcomers.set(member.storageUuid, { member, askedAt: systemClock.now() });
-    await this.#look(true);
+    await this.#poll(true);
     if (!this.#leads || this.#observedTerm !== term) throw driver.notLeader();
-    const standing = this.#reconciler.standingOf(member);
+    const verdict = this.#reconciler.verdictOn(member);
     const isOwnStep = 'change' in this.#decision && 'member' in this.#decision.change;
     const refusal = isOwnStep ? this.#refusal : null;
-    return { ...standing, why: refusal ?? standing.why, term, commitIndex: driver.core.commit };
+    return { ...verdict, why: refusal ?? verdict.why, term, commitIndex: driver.core.commit };
   }
 
   stepped({ changed }: WorkerEffects, { kind }: WorkerEvent): void {
     if (!changed && kind !== 'linkUp' && kind !== 'linkDown') return;
-    if (this.#decides || this.#busySince !== null) void this.#look();
+    if (this.#decides || this.#busySince !== null) void this.#poll();
   }
 
   stop(): void {
@@ -164,29 +166,29 @@ export class ReconcilerDriver implements DriverObserver {
     return isCurrent ? `the change "${refused.what}" was refused: ${refused.why}` : null;
   }
 
-  /** Starts a look as soon as no other look is running, and resolves when that look has ended. Never rejects. */
-  #look(isAsked = false): Promise<void> {
+  /** Starts a poll as soon as no other poll is running, and resolves when that poll has ended. Never rejects. */
+  #poll(isAsked = false): Promise<void> {
     this.#isAsked ||= isAsked;
-    this.#nextLook ??= this.#looking.then(async () => {
+    this.#nextPoll ??= this.#polling.then(async () => {
       const { alarms, signal } = this.#worker;
-      this.#nextLook = null;
+      this.#nextPoll = null;
       this.#cancelTimer();
       if (signal.aborted) return;
       const failure = 'the worker cannot compare the members with the peers and spares';
-      await alarms.attempt(FAILING_JOB, failure, () => this.#poll()).catch(() => {});
+      await alarms.attempt(FAILING_JOB, failure, () => this.#reconcile()).catch(() => {});
       if (signal.aborted) return;
-      if (this.#decides) this.#lookAfter(this.#isQuiet ? PAUSE_MILLIS.quiet : PAUSE_MILLIS.busy);
-      else if (this.#tracksZones) this.#lookAfter(PAUSE_MILLIS.zones);
+      if (this.#decides) this.#pollAfter(this.#isQuiet ? PAUSE_MILLIS.quiet : PAUSE_MILLIS.busy);
+      else if (this.#tracksZones) this.#pollAfter(PAUSE_MILLIS.zones);
     });
-    this.#looking = this.#nextLook;
-    return this.#nextLook;
+    this.#polling = this.#nextPoll;
+    return this.#nextPoll;
   }
 
-  #lookAfter(millis: number): void {
-    this.#cancelTimer = systemClock.setTimer(millis, () => void this.#look());
+  #pollAfter(millis: number): void {
+    this.#cancelTimer = systemClock.setTimer(millis, () => void this.#poll());
   }
 
-  async #poll(): Promise<void> {
+  async #reconcile(): Promise<void> {
     const { members, peers, learners, driver, options } = this.#worker;
     for (const [uuid, { askedAt }] of this.#newcomers)
       if (systemClock.now() - askedAt > NEWCOMER_MILLIS || isMember(driver.core.configuration.configuration, uuid))
@@ -211,8 +213,8 @@ export class ReconcilerDriver implements DriverObserver {
     const decision = this.#reconciler.observe(seen, systemClock.now());
     this.#observedTerm = seen.term;
     this.#spares = this.#spareAddresses.map((address) => this.#describe(address, scribes));
-    const lists = seen.scribes.flatMap((it) =>
-      isMember(seen.configuration, it.storageUuid) && it.peers ? [it.peers] : [],
+    const lists = seen.scribes.flatMap((scribe) =>
+      isMember(seen.configuration, scribe.storageUuid) && scribe.peers ? [scribe.peers] : [],
     );
     const agree = lists.every((list) => seen.configuration.scribes.every(({ address }) => list.includes(address)));
     this.#listed = [...new Set(lists.flat())];
@@ -304,7 +306,7 @@ export class ReconcilerDriver implements DriverObserver {
   }
 
   /**
-   * Requests a change without waiting for it. The looks must continue, to notice if a scribe fails while it joins.
+   * Requests a change without waiting for it. The polls must continue, to notice if a scribe fails while it joins.
    *
    * The change goes through the same checks as an operator's change, and those checks may take seconds. So the change
    * is dropped if the reconciler no longer asks for it by then. A cancellation needs no checks.
@@ -332,7 +334,7 @@ export class ReconcilerDriver implements DriverObserver {
       () => {
         this.#refused = null;
         options.log.info({ change }, 'the membership change is complete');
-        void this.#look();
+        void this.#poll();
       },
       ({ message }: Error) => {
         if (!hasBegun) this.#isChecking = false;
