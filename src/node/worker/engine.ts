@@ -14,7 +14,7 @@ import type { ServiceFactory } from './service.ts';
  *
  * Pass an engine to a worker as the option `machine`. Clients connect to the engine's own port; the worker itself
  * refuses commands and queries with BAD_OPTION. See docs/guides/engines.md.
- * @example await startWorker({ peers, secret }, { port: 7120, machine: engine });
+ * @example await startWorker({ peers: ['127.0.0.1:7101'] }, { port: 7120, machine: engine });
  */
 export interface Engine {
   /** Name of the engine in the log and in `status`. A worker refuses to apply a log that names another engine. */
