@@ -207,8 +207,8 @@ const MAX_HOST_CHARACTERS = MAX_ID_LENGTH - ':65535'.length;
  * also forms the cluster.
  *
  * Resolves when the state machine is loaded and the port is listening. With `peers`, it first waits until the scribes
- * have formed their cluster, and tells `logger` what it waits for. Use the worker's `ready` to wait for a leader. A call
- * that is made before the worker is ready waits, up to its deadline.
+ * have formed their cluster, and tells `logger` what it waits for. Use the worker's `ready` to wait for a leader. A
+ * call that is made before the worker is ready waits, up to its deadline.
  * @param cluster - The peers and their secret, or the path of a cluster file, which is read once.
  * @example
  *   const machine = { module: new URL('./seats.js', import.meta.url) };

@@ -1,7 +1,7 @@
 /**
  * Starts the servers of a process that was given `--peers`. Such a process needs no cluster file: it finds or forms its
- * cluster from the addresses of the peers. The work is done in embed/by-peers.ts; this file adds
- * the handling of signals, and answers health probes while the process waits for its peers.
+ * cluster from the addresses of the peers. The work is done in embed/by-peers.ts; this file adds the handling of
+ * signals, and answers health probes while the process waits for its peers.
  */
 
 import { existsSync } from 'node:fs';

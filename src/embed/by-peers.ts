@@ -82,6 +82,8 @@ export interface WorkerPlace extends Place {
 
 /** The directory of the scribe, and the caller's function that starts the scribe. */
 export interface ScribeRole extends Volume {
+  /** A spare is not among the peers, and does not ask to join. It waits until the leader or an operator adds it. */
+  readonly isSpare?: boolean;
   start(place: ScribePlace): Promise<ScribeNode>;
 }
 
@@ -170,6 +172,8 @@ function peersOf(plan: Plan): {
     throw bad(names.peers, 'it is missing; a node that runs only a worker needs the addresses of the scribes');
   if (scribe === null && isListed)
     throw bad(names.peers, `${address} runs only a worker; on every node, name only the scribes in this list`);
+  if (scribe?.isSpare === true && (address === undefined || isListed || plan.peerCount !== undefined))
+    throw bad(names.address, `a spare needs an address of its own, and a fixed list of ${names.peers} without it`);
   const name = peerNameOf(plan);
   const fixed = name === null ? peers : [];
   const all = peersAt(scribe === null || address === undefined || isListed ? fixed : [...fixed, address], names.peers);
@@ -339,7 +343,7 @@ export class Servers {
   /** The addresses that, according to this node, should be the members. */
   get #listed(): readonly string[] {
     const { name, ownAddress } = this.#peering;
-    if (name === null) return this.#scribes;
+    if (name === null) return this.#plan.scribe?.isSpare === true ? this.#plan.peers : this.#scribes;
     const { configuration = { scribes: [] } } = this.scribe?.summary ?? this.worker?.summary ?? {};
     const members = membersOf(configuration).map(({ address }) => address);
     return [...new Set([...(ownAddress === undefined ? [] : [ownAddress]), ...name.listed(members)])];
@@ -411,7 +415,7 @@ export class Servers {
     const own = given ?? { scribeId: FIRST, address: addressOf(listen.host, listen.port) };
     this.address = own.address;
     await this.#runScribe(role, { ...role, own, listen }, given !== undefined);
-    this.#joining = this.#keepMembership(role, { ...role, own, listen }).catch(this.#fail);
+    if (role.isSpare !== true) this.#joining = this.#keepMembership(role, { ...role, own, listen }).catch(this.#fail);
   }
 
   /** Starts the scribe on its directory. If the directory is blank, first forms a cluster or prepares to join one. */

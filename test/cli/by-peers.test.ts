@@ -1,4 +1,7 @@
-/** Tests that commands and programs reach a cluster by its peers, whichever way its directories and certificates were made. */
+/**
+ * Tests that commands and programs reach a cluster by its peers, whichever way its directories and certificates were
+ * made.
+ */
 
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
@@ -34,7 +37,7 @@ async function increment(options: Parameters<typeof Client.connect>[0]): Promise
   return Number(/\d+/.exec(Buffer.from(result).toString())?.[0]);
 }
 
-/** Waits until the cluster has exactly these voters, and no change is under way. */
+/** Waits until the cluster has `count` sound members and no change is under way. Returns their ids. */
 const untilMembers = (flags: readonly string[], count: number): Promise<string[]> =>
   until(
     `${count} members`,
@@ -111,12 +114,42 @@ test('a cluster with a cluster file and certificates for its id keeps its data a
   assert.equal(await increment(client), 1);
   await cluster.stop();
   const peers = ['--peers', cluster.scribes.map((scribe) => scribe.address).join()];
+  // The cluster kills these processes before it removes their directories.
+  const restart = async (id: string, ...args: string[]) => cluster.processes.set(id, await ServerProcess.start(args));
   await Promise.all([
-    ...cluster.scribes.map((scribe) =>
-      serve(context, 'scribe', '--dir', scribe.directory, '--listen', scribe.address, ...peers),
-    ),
-    serve(context, 'worker', '--listen', address, '--tls', join(cluster.directory, 'w1', 'tls'), ...peers),
+    ...cluster.scribes.map((it) => restart(it.id, 'scribe', '--dir', it.directory, '--listen', it.address, ...peers)),
+    restart('w1', 'worker', '--listen', address, '--tls', join(cluster.directory, 'w1', 'tls'), ...peers),
   ]);
   assert.equal(await increment(client), 2);
   assert.deepEqual(await untilMembers([...peers, '--tls', cluster.tls!], 3), ['a', 'b', 'c']);
+});
+
+test('scribes with certificates from `certificate` form a cluster, and a spare waits until it is needed', async (context) => {
+  const home = temporaryDirectory();
+  const [spare, worker, ...scribes] = (await addressesFor(5)) as [string, string, ...string[]];
+  const ids = ['a', 'b', 'c'];
+  await succeed('certificate', 'init', '--dir', home);
+  for (const id of [...ids, 'd']) await succeed('certificate', 'scribe', id, '--dir', home);
+  await succeed('certificate', 'worker', 'w', '--dir', home);
+  const peers = ['--peers', scribes.join()];
+  const named = [...peers, '--tls', join(home, 'tls')];
+  const start = (id: string, address: string, ...more: string[]) =>
+    serve(context, 'scribe', '--dir', join(home, id), '--advertise', address, ...peers, ...SMALL, ...more);
+  const spares = ['--spares', spare, '--replace-after-seconds', '5'];
+  const [, , c] = await Promise.all([
+    ...ids.map((id, at) => start(id, scribes[at]!)),
+    start('d', spare, '--spare'),
+    serve(context, 'worker', '--listen', worker, '--tls', join(home, 'w', 'tls'), ...peers, ...spares),
+  ]);
+  const shows = (text: RegExp) =>
+    until(
+      `${text}`,
+      async () => text.test((await scriptorium('status', ...named)).stdout) || undefined,
+      LONG.deadlineMillis,
+    );
+  await shows(/spare d at \S+: ready/);
+  assert.deepEqual(await untilMembers(named, 3), ids);
+  await c!.killHard();
+  await shows(/spare d replaces scribe c/);
+  assert.deepEqual(await untilMembers(named, 3), ['a', 'b', 'd']);
 });

@@ -1,4 +1,6 @@
-/** Tests that peers form a cluster with certificates from an authority or with none, and that forming can be forbidden. */
+/**
+ * Tests that peers form a cluster with certificates from an authority or with none, and that forming can be forbidden.
+ */
 
 import assert from 'node:assert/strict';
 import { readdirSync, rmSync, statSync } from 'node:fs';

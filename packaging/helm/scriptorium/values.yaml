@@ -40,6 +40,7 @@ scribes:
   storageClassName: ""
   # Scribes on one node fail together. Set it to false only to try the chart on fewer nodes.
   onePerNode: true
+  # Once the cluster has formed, add --never-form: blank volumes then never become a new, empty cluster.
   extraArgs: []
   resources:
     requests: { cpu: 500m, memory: 512Mi }

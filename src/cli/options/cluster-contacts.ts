@@ -1,7 +1,7 @@
 /**
  * The options that tell commands such as `status` and `log` where a running cluster is, and the functions that turn
- * these options into addresses and credentials. A cluster is named by its peers or by a cluster file (`clusterOptions`).
- * These commands can also do with the addresses of workers alone.
+ * these options into addresses and credentials. A cluster is named by its peers or by a cluster file
+ * (`clusterOptions`). These commands can also do with the addresses of workers alone.
  */
 
 import { mkdtempSync, rmSync } from 'node:fs';

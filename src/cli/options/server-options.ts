@@ -78,8 +78,8 @@ export const insecure = toggle({
 });
 
 /**
- * Loads the TLS credentials of a server that was given a cluster file, if it has any. Throws BAD_OPTION if the cluster requires certificates and this
- * server has none.
+ * Loads the TLS credentials of a server that was given a cluster file, if it has any. Throws BAD_OPTION if the cluster
+ * requires certificates and this server has none.
  *
  * @param home - The server's own directory beside the cluster file, such as `data/a`. Without `--tls`, the certificate
  * is looked for in `home/tls`.

@@ -59,8 +59,8 @@ export const DEFAULT_CLUSTER_FILE = './data/cluster.json';
 export const FLEET_CLUSTER_FILE = './fleet/cluster.json';
 
 /**
- * The two ways in which every command names a cluster: `--peers`, with `--secret-file` or `--tls` unless the cluster has
- * no certificates, or `--cluster`.
+ * The two ways in which every command names a cluster: `--peers`, with `--secret-file` or `--tls` unless the cluster
+ * has no certificates, or `--cluster`.
  */
 export const clusterOptions = {
   ...peerOptions,

@@ -25,7 +25,8 @@ const SCHEME = 'scriptorium://';
 /**
  * A cluster gets its id only when it forms, but its servers need their certificates before that. So a new authority
  * writes a random id of its own, the realm, in place of a cluster's id. A realm's certificates accept only each other,
- * as a cluster's do, and serve whichever cluster their holders form. The handshake of a link compares the clusters' ids.
+ * as a cluster's do, and serve whichever cluster their holders form. The handshake of a link compares the clusters'
+ * ids.
  */
 export const REALM_PREFIX = 'cacacaca';
 export const isRealm = (clusterId: string): boolean => clusterId.startsWith(REALM_PREFIX);

@@ -1,8 +1,7 @@
 /**
  * Lets a node run without a secret, and later start with one. Certificates from an authority count as a secret here.
- * Without a secret there is no TLS, and the code of
- * the state machine is stored unsigned. With a secret, workers run only signed code. So the first start with a secret
- * must sign the stored code.
+ * Without a secret there is no TLS, and the code of the state machine is stored unsigned. With a secret, workers run
+ * only signed code. So the first start with a secret must sign the stored code.
  *
  * Two marker files in the scribe's directory record the history: `no-secret` says that the stored code may still need
  * signing, and `has-secret` says that the node has been started with a secret. changed-secret.ts fills `has-secret`.

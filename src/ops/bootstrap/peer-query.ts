@@ -1,6 +1,6 @@
 /**
- * The query by which a server finds out whether a peer is blank or belongs to a cluster. The caller needs no
- * cluster id.
+ * The query by which a server finds out whether a peer is blank or belongs to a cluster. The caller needs no cluster
+ * id.
  *
  * A query is a connection, and the answer depends on the peer:
  * - A blank scribe sends its state, or its reason for refusing the caller's certificate, as one line of JSON.

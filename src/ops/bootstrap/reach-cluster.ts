@@ -15,10 +15,9 @@ import { ask, NO_CLUSTER } from './peer-query.ts';
 import { peersAt } from './peers.ts';
 
 /**
- * Queries the peers once. Returns a cluster file built from the peers' answers, and an `access` for
- * connecting to the cluster: as an admin if `trust` is a secret, and otherwise with the given TLS settings.
- * Rejects with UNREACHABLE if no peer answers as a member of a cluster, or if
- * the peers belong to different clusters.
+ * Queries the peers once. Returns a cluster file built from the peers' answers, and an `access` for connecting to the
+ * cluster: as an admin if `trust` is a secret, and otherwise with the given TLS settings. Rejects with UNREACHABLE if
+ * no peer answers as a member of a cluster, or if the peers belong to different clusters.
  */
 export async function askForCluster(peers: readonly string[], trust: Secret | Security) {
   const securityIn = async (clusterId: string): Promise<Security> =>

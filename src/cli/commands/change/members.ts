@@ -64,7 +64,7 @@ const changeOptions = {
  * found the scribes again.
  */
 const ELECTION_TIMEOUT_MILLIS = 30_000;
-const NON_VOTER_DESCRIPTION = 'Address of the new scribe, which waits on a blank directory';
+const NON_VOTER_DESCRIPTION = 'Address of the new scribe, which was started on a blank directory with `scribe --spare`';
 
 const contacts = ({ workers: named, ...settings }: Settings<typeof contactOptions>): Promise<Contacts> =>
   readContacts(settings, named);
@@ -182,20 +182,20 @@ async function updateClusterFile(
   }
 }
 
-const unreachableNonVoter = (where: string, id: string, cause: unknown): ScriptoriumError =>
+const unreachableNonVoter = (where: string, cause: unknown): ScriptoriumError =>
   new ScriptoriumError(
     'UNREACHABLE',
     `no scribe answers at ${where}: start it on a blank directory with ` +
-      `\`scriptorium scribe --dir DIRECTORY --cluster FILE --id ${id} --listen ${where}\`, and try again`,
+      `\`scriptorium scribe --dir DIRECTORY --peers PEERS --spare --advertise ${where}\`, and try again`,
     { cause },
   );
 
-/** Asks the joining scribe at the address `where` for its identity. `id` is used only in the error message. */
-async function joiningMember(where: string, access: Access, configuration: IndexedConfiguration, id: string) {
+/** Asks the joining scribe at the address `where` for its identity. */
+async function joiningMember(where: string, access: Access, configuration: IndexedConfiguration) {
   try {
     return await nonVoterAt(where, access, configuration);
   } catch (error) {
-    if (isScriptoriumError(error) && error.code === 'UNREACHABLE') throw unreachableNonVoter(where, id, error);
+    if (isScriptoriumError(error) && error.code === 'UNREACHABLE') throw unreachableNonVoter(where, error);
     throw error;
   }
 }
@@ -227,11 +227,11 @@ const addMember = defineCommand({
   async run(settings) {
     const { nonVoter: where } = settings;
     if (where === undefined)
-      throw badOption('--non-voter is needed: the address of a scribe that waits on a blank directory');
+      throw badOption('--non-voter is needed: the address of a scribe started with `scribe --spare`');
     const quorums = chosenQuorums(settings);
     return await carryOut(settings, async (configuration, access) => ({
       kind: 'add',
-      member: await joiningMember(where, access, configuration, 'ID'),
+      member: await joiningMember(where, access, configuration),
       ...(quorums === null ? {} : { quorums }),
     }));
   },
@@ -285,7 +285,7 @@ const replaceMember = defineCommand({
         note(`no scribe is called ${scribe}, and the disk of every member answers, so nothing is left to replace`);
         return null;
       }
-      const joining = await joiningMember(where, access, configuration, scribe);
+      const joining = await joiningMember(where, access, configuration);
       if (joining.storageUuid === old?.storageUuid && where !== old.address)
         throw badOption(`scribe ${scribe} has its old disk at ${where}; to change its address, run \`members moved\``);
       if (joining.storageUuid === old?.storageUuid)

@@ -114,6 +114,11 @@ const options = {
   ...clusterOptions,
   peerCount,
   insecure,
+  spare: toggle({
+    description:
+      "With --peers: do not join, but wait at --advertise until the leader needs one of the workers' --spares, or " +
+      '`scriptorium members add` or `scriptorium members replace` names this scribe.',
+  }),
   id: identifier({
     description:
       'With --cluster: the id of the scribe; by default the name of --dir. A blank --dir becomes a non-voter, which ' +
@@ -171,6 +176,8 @@ async function byFile(settings: Settings<typeof options>, dir: string, log: Logg
   const { listen, cluster: given, id } = settings;
   const name = id ?? basename(resolve(dir));
   const path = given ?? join(dirname(resolve(dir)), 'cluster.json');
+  if (settings.spare)
+    throw badOption('--spare requires --peers; with --cluster, every blank scribe waits like a spare');
   if (given === undefined && id !== undefined) throw badOption('--id requires --cluster');
   if (given === undefined && existsSync(join(dir, 'cluster.json')))
     throw badOption(
@@ -214,7 +221,8 @@ async function byFile(settings: Settings<typeof options>, dir: string, log: Logg
 async function byPeers(settings: Settings<typeof options>, dir: string, log: Logger) {
   if (settings.id !== undefined) throw badOption('--id requires --cluster');
   const { startByPeers } = await import('../../by-peers.ts');
-  const running = await startByPeers(settings, { scribe: scribeRole(settings, dir, log), worker: null }, log);
+  const role = { ...scribeRole(settings, dir, log), ...(settings.spare && { isSpare: true, neverForm: true }) };
+  const running = await startByPeers(settings, { scribe: role, worker: null }, log);
   if (running === null) return null;
   const { servers, ended } = running;
   return {

@@ -11,8 +11,8 @@ import { type ClusterFile, type FormatOptions, formatScribe, writeClusterFile } 
 import { emptyDirectory, makeDirectory } from '../files/directories.ts';
 
 /**
- * Creates an empty cluster, for `dev` and for tools that own all its servers. Rejects with NOT_EMPTY if a directory holds data. After any error, the directories that
- * were already formatted are emptied again.
+ * Creates an empty cluster, for `dev` and for tools that own all its servers. Rejects with NOT_EMPTY if a directory
+ * holds data. After any error, the directories that were already formatted are emptied again.
  */
 export async function makeCluster(directory: string, cluster: ClusterFile, options: FormatOptions): Promise<void> {
   makeDirectory(directory);

@@ -3,8 +3,8 @@
  * - its holder's `tls.key` and `tls.crt`;
  * - copies of `ca.crt` and `revoked` from the certificate authority (authority.ts).
  *
- * The operator keeps the originals of all these directories below one folder, so that one
- * command can update them all. The operator then copies each directory to its host.
+ * The operator keeps the originals of all these directories below one folder, so that one command can update them all.
+ * The operator then copies each directory to its host.
  */
 import { createPrivateKey, type X509Certificate } from 'node:crypto';
 import { readdir, rm } from 'node:fs/promises';
