@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
-import { rmSync } from 'node:fs';
+import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
@@ -40,6 +40,14 @@ const machineText = (version: string): string => `
 
 const machineOf = (version: string): URL =>
   pathToFileURL(join(writeTree({ 'counter.mjs': machineText(version) }), 'counter.mjs'));
+
+const DIRECTORIES = temporaryDirectory();
+const directoryForOneRun = (): string => join(DIRECTORIES, randomUUID());
+
+/** Deletes the directories of finished runs. Deleting needs descriptors, so an act cannot do it. */
+export function tidyUp(): void {
+  for (const name of readdirSync(DIRECTORIES)) rmSync(join(DIRECTORIES, name), { recursive: true });
+}
 
 async function patiently<T>(call: () => Promise<T>): Promise<T> {
   for (;;) {
@@ -77,10 +85,9 @@ const snapshotOf = ({ address }: EmbeddedNode) =>
   takeSnapshot({ clusterId: ANY_CLUSTER, security: LOOPBACK_ONLY, scribes: [address], workers: [address] });
 
 const durableLog: Preparation = async () => {
-  const parent = temporaryDirectory();
   const entry = (index: number): Buffer => Buffer.alloc(MEBIBYTE, index);
   return async () => {
-    const options = { directory: join(parent, randomUUID()), create: true, segmentBytes: SEGMENT_BYTES };
+    const options = { directory: directoryForOneRun(), create: true, segmentBytes: SEGMENT_BYTES };
     const log = await patiently(() => DurableLog.open(options));
     const acknowledged = new Map<number, number>();
     for (let fill = 1; fill <= SEGMENT_BYTES / MEBIBYTE + 1; fill++)
@@ -93,16 +100,13 @@ const durableLog: Preparation = async () => {
       const bytes = await patiently(() => again.get(index));
       assert.ok(bytes && entry(fill).equals(bytes), `entry ${index}`);
     }
-    await again.close();
-    rmSync(options.directory, { recursive: true, maxRetries: 100 });
   };
 };
 
 const firstStart: Preparation = async () => {
-  const parent = temporaryDirectory();
   const machine = machineOf('a');
   return async () => {
-    await using node = await start({ directory: join(parent, randomUUID()), machine });
+    await using node = await start({ directory: directoryForOneRun(), machine });
     await new Count().add(node);
   };
 };

@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict';
 import { stat } from 'node:fs/promises';
-import { ACTS } from './acts.ts';
+import { ACTS, tidyUp } from './acts.ts';
 import { Injector, type Shortage } from './injector.ts';
 
 /** A shortage hits a single call, or lasts long enough to hit the first retries too. */
@@ -19,6 +19,7 @@ await stat('.');
 const act = await ACTS[name]();
 
 async function run(first: number, millis: number) {
+  tidyUp();
   console.log(`${name}: ${kind} are short from call ${first} on, for ${millis} ms`);
   return await injector.during({ kind, first, millis }, act);
 }
