@@ -268,9 +268,10 @@ async function checkMembers(): Promise<void> {
     assert.deepEqual(readdirSync(join(volume, 'tls')), [], 'the picked uuid is forgotten');
   await until('the members are the present volumes', async () => {
     const all = await statuses();
-    for (const { scribeId, storageUuid } of all) {
+    for (const { scribeId, storageUuid, address } of all) {
       assert.ok(!wiped.has(storageUuid), `${scribeId} is back under the uuid of a wiped volume`);
-      uuids.set(scribeId, storageUuid);
+      // Use the pod's name, because a volume that was wiped while a peer was down has an id with a suffix.
+      uuids.set(address.replace(/[.:].*/, ''), storageUuid);
     }
     const present = [...uuids.values()].sort().join();
     const agree = all.filter(({ configuration: { scribes: members, outgoing, target } }) => {
