@@ -36,6 +36,7 @@ test('with TLS, a bundle on the scribes that no worker has signed is neither run
   const worker = {
     access: place.access,
     members: { memberAddresses: place.scribes },
+    configuration: () => ({ scribes: place.scribes.map((address) => ({ storageUuid: address, address })) }),
   } as unknown as KnownScribes;
   assert.equal(await new HistoryOnScribes(worker, context.signal).bundle(bundle.hash, context.signal), null);
 });

@@ -44,9 +44,9 @@ const UNKNOWN_INCARNATION = '0'.repeat(32);
 interface Findings {
   /** The ids of the connected workers that have not confirmed that they can use their store. */
   readonly unconfirmed: readonly string[];
-  /** Names the connected workers that use another store; null if there are none. Void if there is an `error`. */
+  /** Names the connected workers that use another store; null if there are none. Ignore it after an `error`. */
   readonly apart: string | null;
-  /** Any other reason not to trust the store with the only copy of a data blob. Void if there is an `error`. */
+  /** Any other reason not to trust the store with the only copy of a data blob. Ignore it after an `error`. */
   readonly doubt: string | null;
   /** Why the leader could not use its store, or could not write the list of workers to the log. */
   readonly error: Error | null;
@@ -233,14 +233,14 @@ function othersAmong(
   const all = [
     // A learner that is rebuilding its state reports no incarnation.
     ...learners
-      .filter(({ workerId, incarnation }) => ID_PATTERN.test(workerId) && HEX_128.test(incarnation))
+      .filter(({ incarnation }) => HEX_128.test(incarnation))
       .map(({ workerId, incarnation, host }) => ({ workerId, incarnation, host: hostIdOf(`${host.name}`) })),
     ...listed,
     ...[...connected].map((workerId) => ({ workerId, incarnation: UNKNOWN_INCARNATION, host: 0 })),
   ];
-  return all.filter(
-    ({ workerId }, at) => workerId !== leaderId && all.findIndex((other) => other.workerId === workerId) === at,
-  );
+  // The ids come from other servers' statuses. An id that the log cannot hold is left out.
+  const isValid = (id: unknown): boolean => typeof id === 'string' && ID_PATTERN.test(id) && id !== leaderId;
+  return all.filter(({ workerId }, at) => isValid(workerId) && all.findIndex((it) => it.workerId === workerId) === at);
 }
 
 const isFolder = ({ url }: ArchiveSetting): boolean => url.startsWith('/');
