@@ -62,6 +62,7 @@ const FILES = {
     'embed/node/removal',
     'embed/node/three',
     'embed/peer-name',
+    'full-disk',
     'model',
     'native',
     'net/links/certificates',

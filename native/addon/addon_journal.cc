@@ -82,6 +82,10 @@ Status NativeJournal::ReadOptions(const Napi::Object& given) {
   options_.max_free_segments = static_cast<uint32_t>(free_segments);
   options_.max_pending_bytes = pending_bytes;
   options_.is_extended = given.Get("isExtended").ToBoolean();
+  options_.keeps_reserve = given.Get("keepsReserve").ToBoolean();
+  uint64_t wait_millis = 0;
+  if (Status status = ReadInteger(given, "maxSpaceWaitMillis", 1, 60'000, &wait_millis); !status.ok()) return status;
+  if (wait_millis > 0) options_.max_space_wait = std::chrono::milliseconds(wait_millis);
   options_.allow_buffered = given.Get("allowBuffered").ToBoolean();
   options_.driven_by = DrivenBy::kCaller;
   return ReadWriteOptions(given);

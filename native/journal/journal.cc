@@ -131,6 +131,7 @@ Journal::Journal(FileSystem& files, const OpenOptions& options, Identity identit
       blocks_in_flight_(queue.depth),
       driven_by_(options.driven_by),
       segment_bytes_(options.segment_bytes != 0 ? options.segment_bytes : recovered.segments.back().full_bytes()),
+      keeps_reserve_(options.keeps_reserve),
       lock_(std::move(lock)),
       report_(recovered.report),
       listener_(listener),
@@ -145,7 +146,7 @@ Journal::Journal(FileSystem& files, const OpenOptions& options, Identity identit
   segments_ = std::make_unique<SegmentStore>(
       files,
       SegmentStore::Options{options.directory, identity_, segment_bytes_, volume_, driven_by_ != DrivenBy::kNobody,
-                            options.max_free_segments, lock_.get()},
+                            options.max_free_segments, lock_.get(), options.max_space_wait},
       recovered.segments, recovered.dead, std::move(recovered.free_segments));
   for (const Trailer& trailer : recovered.missing_trailers) segments_->Finish(trailer, nullptr);
   if (released_ > 0) segments_->Release(released_);
@@ -160,6 +161,9 @@ Journal::Journal(FileSystem& files, const OpenOptions& options, Identity identit
   segments_->OnIdle([this] { return SaveBegunSequence() || commit_->zeros().Step() || Compact(); });
   segments_->OnLost([this](const Status& status) { commit_->GiveUp(status); });
   counters_.damaged = index_.Damage().size();
+  // The files of the space reserve look like free segments. Claim them before the background thread deletes any.
+  NoteSnapshot(largest_snapshot_.sublog);
+  SizeReserve();
 }
 
 Journal::~Journal() { (void)Close(); }
@@ -203,6 +207,7 @@ Result<uint64_t> Journal::FinishAndAppend(std::span<uint8_t> batches) {
   }
   if (headers.empty()) return Status(Code::kBadBatch, "batch refused: none was given");
   const std::lock_guard lock(admission_mutex_);
+  if (Status status = AdmitBesideReserve(record_bytes, false); !status.ok()) return status;
   if (Status status = commit_->AdmitAll(headers.size(), record_bytes); !status.ok()) return status;
   return AppendEach(headers, batches);
 }
@@ -357,8 +362,9 @@ Status Journal::SaveDurableSequence(uint64_t sequence) {
 }
 
 Status Journal::space() const {
-  const Status free_space = commit_->free_space();
-  return free_space.ok() ? segments_->space() : free_space;
+  Status status = commit_->free_space();
+  if (status.ok()) status = segments_->space();
+  return status.ok() ? segments_->reserve_space() : status;
 }
 
 void Journal::LimitBlocks(size_t max_block_bytes, uint32_t blocks_in_flight) {

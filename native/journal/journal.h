@@ -17,6 +17,7 @@
 //   journal_read.cc     reads the batches that read_plan.h has chosen; read_queue.h does so on another thread
 //   journal_release.cc  frees old segments
 //   journal_compact.cc  moves the last needed batches out of old segments
+//   journal_reserve.cc  holds disk space for compaction and snapshots
 //   scrubber.h          looks for damage in the background
 //   journal_view.h      reads a directory that another process is writing
 #ifndef SCRIPTORIUM_JOURNAL_H_
@@ -55,6 +56,9 @@ struct FormatOptions {
   std::optional<HardState> hard_state;        // Term and vote that the new journal contains from the start.
 };
 
+// The sublogs from this number on hold the snapshots of a DurableLog (src/storage/log-snapshots.ts).
+inline constexpr uint64_t kFirstSnapshotSublog = uint64_t{1} << 52;
+
 struct OpenOptions {
   std::string directory;
   ExpectedIdentity expected;
@@ -74,6 +78,11 @@ struct OpenOptions {
   // Which thread submits block writes (write/group_commit.h). With kCaller, the journal's user waits on
   // event_descriptor() and calls Drive(). If the write mode has no such descriptor, kCaller falls back to kThread.
   DrivenBy driven_by = DrivenBy::kThread;
+  // Makes FinishAndAppend() and Apply() leave disk space for compaction and snapshots (journal_reserve.cc).
+  bool keeps_reserve = false;
+  // If set, Admit(), AppendAll() and FinishAndAppend() leave the search for disk space to the background thread, and
+  // return OVERLOADED if that takes longer than this. Otherwise they search themselves, however long the disk takes.
+  std::optional<std::chrono::milliseconds> max_space_wait;
 };
 
 // What Journal::Apply() does to one sublog. At most one of `batch`, `truncate_from` and `truncate_through` may be set.
@@ -171,8 +180,8 @@ class Journal {
 
   // Deletes, in the background, the segment files that are kept for reuse. Call this when other data needs their space.
   void GiveUpFreeSegments() { segments_->GiveUpFreeSegments(); }
-  // Frees disk space by making compaction more eager. Normally, compaction must free more than 4 bytes for each byte
-  // that it copies. This call lowers that ratio to 1 for all segments that were finished before the call.
+  // Returns the space of truncated batches to the file system in the background, even if that takes much copying. Call
+  // this when the disk is nearly full. It concerns only the segments that have records at the time of the call.
   void Reclaim();
 
   // Checks the next few batches for damage (see Scrubber::Step()). Call this only if no scrubber thread runs.
@@ -234,10 +243,18 @@ class Journal {
     bool damaged;
   };
 
+  uint64_t RoomForCompaction(uint64_t more_bytes) const;
+  uint64_t RoomForAppend(uint64_t bytes) const;
+  void SizeReserve();
+  Status AdmitBesideReserve(uint64_t bytes, bool is_snapshot);
+  void NoteSnapshot(uint64_t sublog);
+
   void ReleaseDead();
   bool Compact();
   bool SettleMoves();
   uint32_t FindWorthwhile() const;
+  uint32_t FindBestGain() const;
+  bool IsWorthReclaiming(uint64_t min_bytes) const;
   void FindLiveBatches();
   bool ScanForLiveBatches(uint32_t last, uint64_t* sublog, uint64_t* index);
   ReadPlan PlanMoves(bool* damaged);
@@ -262,6 +279,7 @@ class Journal {
   uint32_t blocks_in_flight_;
   DrivenBy driven_by_;
   uint64_t segment_bytes_;
+  const bool keeps_reserve_;
   std::unique_ptr<DirectoryLock> lock_;
   RecoveryReport report_;
   JournalListener& listener_;
@@ -279,6 +297,11 @@ class Journal {
   uint32_t reclaim_below_ = 0;    // Compaction is more eager for segments below this number (see Reclaim()).
   std::deque<MovedBatch> moves_;  // Moves whose new copies the index does not point to yet, oldest first.
   std::vector<ReadPlan::Piece> live_batches_;  // Batches that compaction will move. The last one is moved first.
+  uint64_t last_append_bytes_ = 0;             // Size of the last append that was tried, as an estimate for the next.
+  struct {
+    uint64_t sublog = 0;
+    uint64_t bytes = 0;
+  } largest_snapshot_;
   Counters counters_;
   std::unique_ptr<SegmentStore> segments_;
   std::unique_ptr<GroupCommit> commit_;

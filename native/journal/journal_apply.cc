@@ -70,6 +70,13 @@ Result<uint64_t> Journal::Apply(std::span<const Change> changes) {
   }
   if (!batch.ok()) return batch.status();
   const std::lock_guard admission(admission_mutex_);
+  const ChangeRecords encoded(changes);
+  const Footprint footprint(encoded.records());
+  const bool is_truncation = !HoldsBatch(footprint.type);
+  if (!is_truncation) {
+    const bool is_snapshot = batch.value().sublog >= kFirstSnapshotSublog;
+    if (Status status = AdmitBesideReserve(footprint.payload_bytes, is_snapshot); !status.ok()) return status;
+  }
   const std::lock_guard lock(mutex_);
   for (const Change& change : changes) {
     Result<Sublog*> log = index_.Make(change.sublog);
@@ -81,7 +88,7 @@ Result<uint64_t> Journal::Apply(std::span<const Change> changes) {
     if (status.ok() && change.value) status = index_.CheckValue(*log.value(), change.value->size());
     if (!status.ok()) return status;
   }
-  Result<GroupCommit::Appended> appended = commit_->AppendTogether(ChangeRecords(changes).records());
+  Result<GroupCommit::Appended> appended = commit_->AppendTogether(encoded.records());
   if (!appended.ok()) return appended.status();
   SCRIPTORIUM_ASSERT(appended.value().payload.segment != 0, "an appended record has a place in a segment");
   for (const Change& change : changes) {
@@ -90,7 +97,10 @@ Result<uint64_t> Journal::Apply(std::span<const Change> changes) {
     if (change.truncate_from) log.ApplyTruncateSuffix(*change.truncate_from);
     if (change.truncate_through) log.ApplyTruncatePrefix(*change.truncate_through);
     if (change.value) index_.ApplyValue(log, *change.value);
+    if (is_truncation && change.sublog >= kFirstSnapshotSublog) NoteSnapshot(change.sublog);
   }
+  // A truncation may give compaction work, and may shrink the space reserve.
+  if (is_truncation) segments_->Wake();
   segments_with_base_.insert(appended.value().payload.segment);
   ReleaseDead();
   return appended.value().write_sequence;

@@ -6,8 +6,9 @@
 //
 // Compaction starts only if it will free more space than its copies take, so it cannot go on forever.
 //
-// On a full disk, no new segment can be created. Compaction then copies only the batches of the oldest segment, and
-// only if they fit into the newest segment.
+// On a full disk, compaction empties one segment at a time, and only if it has room for all of that segment's live
+// batches. The space reserve (journal_reserve.cc) guarantees that room. A journal with a reserve then also copies
+// segments that are wholly live, to reach the dead batches behind them.
 #include <algorithm>
 #include <thread>
 
@@ -21,6 +22,8 @@ namespace {
 constexpr size_t kMaxMovedBytes = 1 << 20;
 // Compaction runs only if it frees at least this many bytes of disk space for each byte that it copies.
 constexpr int64_t kWorthWhile = 4;
+// On a full disk, compaction copies up to this many bytes for each dead byte that it wins back.
+constexpr uint64_t kMaxCopiedPerDeadByte = 64;
 // Maximum length of the list of batches that compaction will move. The limit keeps the list at a few megabytes.
 constexpr size_t kMaxLiveBatches = 1 << 16;
 // Compaction releases the journal's mutex regularly, so that appends can run. Each time it holds the mutex, it scans at
@@ -40,12 +43,19 @@ bool IsStoredBefore(const ReadPlan::Piece& a, const ReadPlan::Piece& b) {
 bool Journal::Compact() {
   {
     std::lock_guard lock(mutex_);
+    SizeReserve();
     if (SettleMoves()) return true;
     if (!moves_.empty()) return false;
+    if (keeps_reserve_ && space().code() == Code::kNoSpace) {
+      reclaim_below_ = commit_->durable_end().segment + 1;
+      // A crash may have come between the last move and its release record, and no append will make up for that now.
+      ReleaseDead();
+    }
   }
   // On a full disk, discard the list of batches to move, which may span many segments. FindLiveBatches() then lists
   // only the batches of the oldest segment. Freeing that one segment is enough for the journal to write again.
-  if (!segments_->space().ok()) live_batches_.clear();
+  const bool spans_segments = !live_batches_.empty() && live_batches_.front().segment != live_batches_.back().segment;
+  if (spans_segments && !space().ok()) live_batches_.clear();
   if (live_batches_.empty()) FindLiveBatches();
   if (live_batches_.empty()) return false;
   bool damaged = false;
@@ -70,8 +80,8 @@ bool Journal::Compact() {
 
 void Journal::Reclaim() {
   const std::lock_guard lock(mutex_);
-  reclaim_below_ = commit_->durable_end().segment;
-  segments_->Wake();
+  reclaim_below_ = commit_->durable_end().segment + 1;
+  segments_->GiveBackBelow(reclaim_below_);
 }
 
 // Makes the index point to the durable new copies of moved batches. Returns false if no new copy is durable yet.
@@ -93,16 +103,42 @@ bool Journal::SettleMoves() {
 
 // Chooses how far to compact. Returns the number of the last segment to empty, or 0 if compaction is not worthwhile.
 // The caller must hold the mutex.
-//
-// Picks the segment with the highest gain: `bytes freed - factor * bytes copied`. The factor is normally kWorthWhile.
-// When disk space is short, the journal's user can call Reclaim(). That call lowers the factor to 1 for the segments
-// that are already full.
 uint32_t Journal::FindWorthwhile() const {
   const auto& live = index_.use().live_bytes();
   const uint32_t newest = commit_->durable_end().segment;
   if (segments_with_base_.empty() || live.empty() || live.begin()->first >= newest) return 0;
+  const auto [oldest, bytes] = *live.begin();
+  // While appends have room, less than a segment is not worth much copying. A log that is trimmed regularly always has
+  // some dead bytes in its oldest segment, and will soon drop the rest of that segment anyway.
+  if (space().ok()) return IsWorthReclaiming(segment_bytes_) ? oldest : FindBestGain();
+  const uint64_t room = commit_->SpaceForMoves();
+  if (2 * bytes <= room) return oldest;
+  const bool fits = bytes <= room || segments_->HasSpaceFor(uint64_t{newest} + 1);
+  return fits && (IsWorthReclaiming(segment_bytes_ / 16) || FindBestGain() != 0) ? oldest : 0;
+}
+
+// True if emptying the segments up to some segment below `reclaim_below_` wins back at least `min_bytes` of dead bytes,
+// without too much copying. Copies have no dead bytes, so the answer becomes false after one pass over the journal.
+bool Journal::IsWorthReclaiming(uint64_t min_bytes) const {
+  const SegmentUse& use = index_.use();
+  auto live = use.live_bytes().begin();
+  uint64_t copied = 0;
+  uint64_t won = 0;
+  for (auto dead = use.dead_bytes().lower_bound(live->first);
+       dead != use.dead_bytes().end() && dead->first < reclaim_below_; ++dead) {
+    for (; live != use.live_bytes().end() && live->first <= dead->first; ++live) copied += live->second;
+    won += dead->second;
+    if (won >= std::max(min_bytes, copied / kMaxCopiedPerDeadByte)) return true;
+  }
+  return false;
+}
+
+// Returns the last segment to empty for the highest gain, `bytes freed - factor * bytes copied`, or 0 if there is no
+// gain. The factor is kWorthWhile, or 1 for the segments below `reclaim_below_`.
+uint32_t Journal::FindBestGain() const {
+  const auto& live = index_.use().live_bytes();
+  const uint32_t newest = commit_->durable_end().segment;
   const uint32_t oldest = live.begin()->first;
-  if (!segments_->space().ok()) return 2 * live.begin()->second <= commit_->SpaceForMoves() ? oldest : 0;
   const auto base_bytes = static_cast<int64_t>(commit_->base_bytes());
   uint32_t counted = oldest;
   int64_t freed = 0;

@@ -214,6 +214,27 @@ TEST("S27: a full disk keeps room for votes and truncations even when the backgr
   }
 }
 
+TEST("S27: with a limit on the wait for space, a stalled allocation refuses batches and holds up no vote") {
+  const Scratch scratch;
+  FormatScratch(scratch);
+  FullDisk disk(PosixFileSystem());
+  Durable durable;
+  OpenOptions options = Options(scratch, WriteMode::kSync, DrivenBy::kThread);
+  options.max_space_wait = std::chrono::milliseconds(1);
+  const auto journal = std::move(Journal::Open(disk, options, durable).value());
+  DriveUntil(*journal, durable, journal->SaveHardState(0, {1, {}}).value());
+  // The latch stalls the allocations of every thread but this one. `appender` stands for the fast path.
+  disk.latch().Shut();
+  const Bytes many = Batches(*journal, kTooMany);
+  std::thread appender([&] { CHECK_CODE(journal->AppendAll(many, 0).status(), Code::kOverloaded); });
+  DriveUntil(*journal, [&] { return disk.latch().holds(); });
+  DriveUntil(*journal, durable, journal->SaveHardState(0, {2, Incarnation(1)}).value());
+  appender.join();
+  disk.latch().Open();
+  DriveUntil(*journal, [&] { return journal->AppendAll(many, 0).ok(); });
+  CHECK_OK(journal->Close());
+}
+
 TEST("S28: accepted batches wait while file descriptors are exhausted, and become durable afterwards") {
   for (const Setting& setting : Settings()) {
     const Scratch scratch;

@@ -6,6 +6,7 @@
 #include "journal/journal_create.cc"
 #include "journal/journal_read.cc"
 #include "journal/journal_release.cc"
+#include "journal/journal_reserve.cc"
 #include "journal/journal_view.cc"
 #include "journal/read_plan.cc"
 #include "journal/scrubber.cc"

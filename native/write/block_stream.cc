@@ -99,7 +99,7 @@ Status BlockStream::AdmitBatches(size_t batches, size_t record_bytes) {
   // The batches may need new segments. To count them, assume that each is only half used, because a batch that does
   // not fit leaves the rest of its segment empty.
   const Geometry fresh = segments_.GeometryOf(Next());
-  return segments_.SpaceFor(Next() + needed / ((fresh.end - fresh.begin) / 2));
+  return segments_.SpaceSoonFor(Next() + needed / ((fresh.end - fresh.begin) / 2));
 }
 
 bool BlockStream::NearEnd() const {
@@ -172,6 +172,18 @@ uint64_t BlockStream::SpaceForMoves() {
   if (!begun_ || !SpaceLeft().ok()) return 0;
   const int64_t free_space = SpaceAfter({RecordType::kMovedBatch, 0}) - ReserveFrom(RecordType::kMovedBatch);
   return static_cast<uint64_t>(std::max<int64_t>(free_space, 0));
+}
+
+uint64_t BlockStream::SegmentAfter(uint64_t bytes) const {
+  uint64_t segment = open_->position().segment;
+  const int64_t room = std::max<int64_t>(SpaceAfter({RecordType::kBatch, 0}) - BatchReserve(), 0);
+  int64_t left = static_cast<int64_t>(bytes) - room;
+  while (left > 0) {
+    // A sixteenth of a segment is allowed for its header, its checksums and its reserve.
+    const uint64_t size = segments_.SizeOf(++segment);
+    left -= static_cast<int64_t>(size - size / 16 - std::min<uint64_t>(base_bytes_, size / 2));
+  }
+  return segment;
 }
 
 // Returns the bytes that would be left in the segment after the record `wanted`, not counting the room for finishing

@@ -83,6 +83,8 @@ class BlockStream {
   Status AdmitSmall() { return Admit({RecordType::kCommitHint, size_t{kFewBlocks} * geometry_.alignment}, false); }
   // Returns how many bytes journal compaction may copy into the current segment.
   uint64_t SpaceForMoves();
+  // Returns the number of the segment that the journal will be writing after `bytes` more bytes of batches.
+  uint64_t SegmentAfter(uint64_t bytes) const;
   // Returns the size of the current segment's base records, or 0 if they were written before the journal was opened.
   size_t base_bytes() const { return base_bytes_; }
   // True if a large batch would reach into the reserve of the current segment. "Large" means kMaxBatchBytes, or a

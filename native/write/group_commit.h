@@ -147,6 +147,10 @@ class GroupCommit {
     const std::lock_guard lock(mutex_);
     return stream_.SpaceForMoves();
   }
+  uint64_t SegmentAfter(uint64_t bytes) const {
+    const std::lock_guard lock(mutex_);
+    return stream_.SegmentAfter(bytes);
+  }
   size_t base_bytes() const {
     const std::lock_guard lock(mutex_);
     return stream_.base_bytes();

@@ -8,6 +8,7 @@
 #include "write/segment_store.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "base/assert.h"
 
@@ -43,6 +44,9 @@ SegmentStore::SegmentStore(FileSystem& files, Options options, const std::vector
       free_segments_(std::move(free_segments)) {
   for (const uint64_t free_segment : free_segments_)
     next_new_free_segment_ = std::max(next_new_free_segment_, free_segment + 1);
+  // Free segments are used from the back. Files that were never segments were created for the next segments, whose
+  // sizes may differ, so use those files in the order of their creation.
+  std::reverse(std::ranges::lower_bound(free_segments_, kFirstNewFreeSegment), free_segments_.end());
   for (const uint64_t number : dead) headers_[number] = SegmentHeader();
   for (const SegmentHeader& header : existing) headers_[header.number] = header;
 }
@@ -78,16 +82,24 @@ bool SegmentStore::AnyBelow(uint64_t number) const {
   return !headers_.empty() && headers_.begin()->first < number;
 }
 
+// Returns the number of the last segment that exists or has its disk space. The caller must hold the mutex.
+uint64_t SegmentStore::LastWithSpace() const {
+  // Each file in `reserved_` normally guarantees room for one more segment. But if the last Make() hit a shortage
+  // even with a reserved file, do not count on reserved files until that shortage ends.
+  return headers_.rbegin()->first + (reservation_failed_ && space_.is_short() ? 0 : reserved_.size());
+}
+
+bool SegmentStore::HasSpaceFor(uint64_t number) const {
+  std::lock_guard lock(mutex_);
+  return number <= LastWithSpace();
+}
+
 Status SegmentStore::SpaceFor(uint64_t number) {
   std::unique_lock lock(mutex_);
   for (;;) {
-    const uint64_t newest = headers_.rbegin()->first;
-    // Each file in `reserved_` normally guarantees room for one more segment. But if the last Make() hit a shortage
-    // even with a reserved file, do not count on reserved files until that shortage ends.
-    const bool is_reliable = !reservation_failed_ || !space_.is_short();
-    if (number <= newest + (is_reliable ? reserved_.size() : 0)) return Status();
+    if (number <= LastWithSpace()) return Status();
     // During a shortage, fail at once if the background thread will retry, or if reserving a file may not help.
-    if (space_.is_short() && (options_.own_thread || !is_reliable)) return space_.shortage();
+    if (space_.is_short() && (options_.own_thread || reservation_failed_)) return space_.shortage();
     if (reserving_) {
       changed_.wait(lock);
       continue;
@@ -98,6 +110,50 @@ Status SegmentStore::SpaceFor(uint64_t number) {
     // segment.
     if (!status.ok()) return status.is_short() ? status : Status();
   }
+}
+
+// The caller holds the journal's locks, and a scribe's vote needs those locks too. So a stalled disk must not hold up
+// the caller for long.
+Status SegmentStore::SpaceSoonFor(uint64_t number) {
+  if (!options_.max_space_wait || !options_.own_thread) return SpaceFor(number);
+  std::unique_lock lock(mutex_);
+  const auto is_decided = [&] { return number <= LastWithSpace() || space_.is_short() || !asked_error_.ok(); };
+  if (!is_decided()) {
+    if (asked_ == 0) asked_at_ = Space::Clock::now();
+    asked_ = std::max(asked_, number);
+    Notify();
+    if (!changed_.wait_until(lock, asked_at_ + *options_.max_space_wait, is_decided))
+      return Status(Code::kOverloaded, "the disk is slow to provide space for the next segment");
+  }
+  // As in SpaceFor(), an error other than a shortage is left for the writer to report.
+  asked_error_ = Status();
+  return number <= LastWithSpace() ? Status() : space_.shortage();
+}
+
+void SegmentStore::KeepReserveThrough(uint64_t number) {
+  std::lock_guard lock(mutex_);
+  if (std::exchange(reserve_through_, number) != number) Notify();
+}
+
+Status SegmentStore::ReserveThrough(uint64_t number) {
+  std::unique_lock lock(mutex_);
+  while (number > LastWithSpace()) {
+    // During a shortage, fail at once if the background thread will retry, or if reserving a file may not help.
+    if (space_.is_short() && (options_.own_thread || reservation_failed_))
+      return space_.shortage().code() == Code::kNoSpace ? space_.shortage() : Status();
+    if (reserve_space_.is_short() && options_.own_thread) return reserve_space_.shortage();
+    if (reserving_) {
+      changed_.wait(lock);
+    } else if (const Status status = GrowReserve(lock); !status.ok()) {
+      return status.code() == Code::kNoSpace ? status : Status();
+    }
+  }
+  return Status();
+}
+
+Status SegmentStore::reserve_space() const {
+  std::lock_guard lock(mutex_);
+  return reserve_space_.shortage();
 }
 
 Status SegmentStore::space() const {
@@ -262,6 +318,13 @@ void SegmentStore::GiveUpFreeSegments() {
   Notify();
 }
 
+void SegmentStore::GiveBackBelow(uint64_t number) {
+  std::lock_guard lock(mutex_);
+  give_back_below_ = number;
+  give_up_free_segments_ = true;
+  Notify();
+}
+
 void SegmentStore::Wake() {
   std::lock_guard lock(mutex_);
   Notify();
@@ -360,6 +423,43 @@ Status SegmentStore::Reserve(std::unique_lock<std::mutex>& lock) {
   return found.status();
 }
 
+// Returns how many more files the space reserve needs.
+uint64_t SegmentStore::LackingInReserve() const {
+  return reserve_through_ - std::min(reserve_through_, LastWithSpace());
+}
+
+// Returns when the background thread should next try to grow the space reserve.
+Space::Clock::time_point SegmentStore::ReserveDueAt() const {
+  const bool must_wait = reserving_ || space_.is_short() || reserve_through_ == reserve_failed_at_;
+  if (must_wait || LackingInReserve() == 0) return Space::Clock::time_point::max();
+  return reserve_space_.is_short() ? reserve_space_.next_try() : Space::Clock::time_point();
+}
+
+// Adds one file to the space reserve. A shortage of the reserve ends only when the reserve is whole: see Work().
+Status SegmentStore::GrowReserve(std::unique_lock<std::mutex>& lock) {
+  const Status status = Reserve(lock);
+  if (status.code() == Code::kNoSpace) {
+    Note(lock, reserve_space_, status);
+  } else if (!status.ok() && reserve_space_.is_short()) {
+    Note(lock, reserve_space_, reserve_space_.shortage());  // This only postpones the next attempt.
+  } else if (!status.ok()) {
+    reserve_failed_at_ = reserve_through_;
+  }
+  return status;
+}
+
+// Reserves disk space for one more of the segments that SpaceSoonFor() has asked for.
+void SegmentStore::ReserveAsked(std::unique_lock<std::mutex>& lock) {
+  if (asked_ > LastWithSpace() && !space_.is_short()) {
+    const Status status = Reserve(lock);
+    if (!status.is_short()) asked_error_ = status;
+    NoteSpace(lock, status);
+    if (status.ok() && asked_ > LastWithSpace()) return;
+  }
+  asked_ = 0;
+  Notify();
+}
+
 // Finds a file of the size `bytes` for a future segment: `free_segment` if it is usable, or else a new free segment.
 // Returns the number of the chosen free segment.
 Result<uint64_t> SegmentStore::FindSpace(std::optional<uint64_t> free_segment, uint64_t bytes) {
@@ -415,7 +515,8 @@ Status SegmentStore::Make(std::unique_lock<std::mutex>& lock, uint64_t number) {
                      "no other thread takes the file from which a segment is being made");
   if (made.ok() || is_useless) reserved_.pop_front();
   reservation_failed_ = made.status().is_short();
-  if (reservation_failed_) {
+  // The other reserved files must be chosen anew if they were meant for segments of other sizes.
+  if (reservation_failed_ || (is_useless && small_sizes_.contains(number))) {
     free_segments_.insert(free_segments_.end(), reserved_.begin(), reserved_.end());
     reserved_.clear();
   }
@@ -429,8 +530,8 @@ Status SegmentStore::Make(std::unique_lock<std::mutex>& lock, uint64_t number) {
 }
 
 // Records the result of an attempt to get disk space, and calls the OnSpace() callback if a shortage began or ended.
-void SegmentStore::NoteSpace(std::unique_lock<std::mutex>& lock, const Status& tried) {
-  if (!space_.Tried(tried, Space::Clock::now()) || !on_space_) return;
+void SegmentStore::Note(std::unique_lock<std::mutex>& lock, Space& space, const Status& tried) {
+  if (!space.Tried(tried, Space::Clock::now()) || !on_space_) return;
   const auto callback = on_space_;
   lock.unlock();
   callback();
@@ -443,7 +544,11 @@ bool SegmentStore::DueToRetry() const {
 
 // Does the most urgent piece of background work. Returns false if there is none.
 bool SegmentStore::Work(std::unique_lock<std::mutex>& lock) {
-  if (unopened_ != 0 && DueToRetry()) {
+  // Without a thread, no retry may depend on the time, because tests must be repeatable.
+  const auto now = options_.own_thread ? Space::Clock::now() : Space::Clock::time_point();
+  if (asked_ != 0 && !reserving_) {
+    ReserveAsked(lock);
+  } else if (unopened_ != 0 && DueToRetry()) {
     TryToOpen(lock);
   } else if ((wanted_ > tried_ || DueToRetry()) && !preparing_) {
     // During a shortage, try to make the next segment even if none was requested, to find out if the shortage is over.
@@ -456,7 +561,11 @@ bool SegmentStore::Work(std::unique_lock<std::mutex>& lock) {
     WriteNextTrailer(lock);
   } else if (freed_ < released_) {
     Free(lock);
-  } else if (free_segments_.size() > (give_up_free_segments_ ? 0 : options_.max_free_segments)) {
+  } else if (ReserveDueAt() <= now) {
+    (void)GrowReserve(lock);
+  } else if (reserve_space_.is_short() && LackingInReserve() == 0) {
+    Note(lock, reserve_space_, Status());
+  } else if (free_segments_.size() > (give_up_free_segments_ ? 0 : options_.max_free_segments) + LackingInReserve()) {
     RemoveFreeSegment(lock);
   } else if (options_.own_thread && next_poll_ <= Space::Clock::now()) {
     Inspect(lock);
@@ -528,6 +637,9 @@ void SegmentStore::Free(std::unique_lock<std::mutex>& lock) {
   }
   std::erase_if(reading_, [&](const auto& open) { return open.first < below; });
   size_t free_slots = options_.max_free_segments - std::min<size_t>(options_.max_free_segments, free_segments_.size());
+  // The space reserve is refilled by renaming. If the file were deleted, another program could take its space.
+  const size_t for_reserve = LackingInReserve();
+  const uint64_t give_back_below = give_back_below_;
   lock.unlock();
   std::vector<uint64_t> free_segments;
   const Result<std::vector<std::string>> names = Retry([&] { return files_.List(options_.directory); });
@@ -536,7 +648,8 @@ void SegmentStore::Free(std::unique_lock<std::mutex>& lock) {
     const std::string kept_name = KeptSegmentName(*number);
     if (std::find(names.value().begin(), names.value().end(), kept_name) != names.value().end()) {
       status = files_.Rename(PathOf(*number), JoinPath(options_.directory, kept_name));
-    } else if (free_segments.size() < free_slots && !small_sizes_.contains(*number)) {
+    } else if (free_segments.size() < for_reserve + (*number < give_back_below ? 0 : free_slots) &&
+               !small_sizes_.contains(*number)) {
       status = files_.Rename(PathOf(*number), JoinPath(options_.directory, FreeSegmentName(*number)));
       free_segments.push_back(*number);
     } else {
@@ -552,6 +665,7 @@ void SegmentStore::Free(std::unique_lock<std::mutex>& lock) {
   }
   freed_ = below;
   space_.Freed();
+  reserve_space_.Freed();
   if (status.ok()) free_segments_.insert(free_segments_.begin(), free_segments.begin(), free_segments.end());
 }
 
@@ -581,7 +695,7 @@ void SegmentStore::Run() {
     lock.lock();
     if (has_more_work) continue;
     const auto changed = [&] { return stopped_ || notices_ != noticed; };
-    const auto next = space_.is_short() ? std::min(space_.next_try(), next_poll_) : next_poll_;
+    const auto next = std::min(space_.is_short() ? space_.next_try() : ReserveDueAt(), next_poll_);
     if (next == Space::Clock::time_point::max()) {
       changed_.wait(lock, changed);
     } else {

@@ -13,7 +13,9 @@
 //
 // Votes must be stored even when the disk is full. So the last bytes of the current segment are kept for votes
 // (block_stream.h). Before a batch may use those bytes, the next segment must have its disk space. If necessary, the
-// thread that appends the batch reserves that space itself.
+// thread that appends the batch reserves that space itself, or waits briefly for the background thread to do so.
+//
+// The journal can also have space reserved for several segments ahead, as its "space reserve" (journal_reserve.cc).
 #ifndef SCRIPTORIUM_SEGMENT_STORE_H_
 #define SCRIPTORIUM_SEGMENT_STORE_H_
 
@@ -55,6 +57,7 @@ class SegmentStore {
     bool own_thread;  // If false, there is no background thread, and the caller must call RunOnce().
     uint32_t max_free_segments;
     DirectoryLock* lock = nullptr;  // Used to detect that the directory was moved or replaced.
+    std::optional<std::chrono::milliseconds> max_space_wait = {};  // See SpaceSoonFor().
   };
 
   // `existing`: the segments that recovery found.
@@ -73,6 +76,17 @@ class SegmentStore {
   bool Exists(uint64_t number) const;
   // Returns OK once disk space is reserved for all segments up to `number`, or an error if the disk is full.
   Status SpaceFor(uint64_t number);
+  // Like SpaceFor(), but with `max_space_wait` it does no disk I/O. It asks the background thread for the space, and
+  // returns OVERLOADED once that request has been open for `max_space_wait`.
+  Status SpaceSoonFor(uint64_t number);
+  // True if disk space is already reserved for all segments up to `number`.
+  bool HasSpaceFor(uint64_t number) const;
+  // Makes the background thread keep disk space reserved for all segments up to `number`, as the space reserve.
+  void KeepReserveThrough(uint64_t number);
+  // Like SpaceFor(), for a part of the space reserve. Only a full disk is an error, which reserve_space() then reports.
+  Status ReserveThrough(uint64_t number);
+  // Returns NO_SPACE while the disk has no room for the whole space reserve. A change calls the callback of OnSpace().
+  Status reserve_space() const;
   // Returns the error that prevents new segments, such as a full disk, or OK if there is none. When the result changes,
   // the callback set by OnSpace() is called, possibly on another thread.
   Status space() const;
@@ -119,6 +133,8 @@ class SegmentStore {
   void OnLost(std::function<void(const Status&)> callback);
   // Deletes the files of all free segments in the background. Call this when a write fails because the disk is full.
   void GiveUpFreeSegments();
+  // Like GiveUpFreeSegments(), and segments below `number` will be deleted, not kept for reuse, when they are released.
+  void GiveBackBelow(uint64_t number);
   // Wakes the background thread: new records are durable, so the callback set by OnIdle() may have work.
   void Wake();
   // Sets a callback that the background thread calls when idle. The callback returns true if it may have more work.
@@ -140,12 +156,18 @@ class SegmentStore {
   Status Make(std::unique_lock<std::mutex>& lock, uint64_t number);
   bool Work(std::unique_lock<std::mutex>& lock);
   bool DueToRetry() const;
+  uint64_t LastWithSpace() const;
+  uint64_t LackingInReserve() const;
+  Space::Clock::time_point ReserveDueAt() const;
+  Status GrowReserve(std::unique_lock<std::mutex>& lock);
+  void ReserveAsked(std::unique_lock<std::mutex>& lock);
   void WriteNextTrailer(std::unique_lock<std::mutex>& lock);
   void Free(std::unique_lock<std::mutex>& lock);
   Result<Writable> OpenExisting(uint64_t number);
   void TryToOpen(std::unique_lock<std::mutex>& lock);
   void Inspect(std::unique_lock<std::mutex>& lock);
-  void NoteSpace(std::unique_lock<std::mutex>& lock, const Status& tried);
+  void NoteSpace(std::unique_lock<std::mutex>& lock, const Status& tried) { Note(lock, space_, tried); }
+  void Note(std::unique_lock<std::mutex>& lock, Space& space, const Status& tried);
   void CallPrepared(std::unique_lock<std::mutex>& lock);
   bool CloseReadingFiles();
   template <typename Attempt>
@@ -172,6 +194,12 @@ class SegmentStore {
   uint64_t wanted_ = 0;  // Highest segment number that the store was asked to make.
   uint64_t tried_ = 0;   // Highest segment number that the store has tried to make.
   Space space_;
+  uint64_t asked_ = 0;                 // The segment for which SpaceSoonFor() has asked for space; 0 if none.
+  Space::Clock::time_point asked_at_;  // When `asked_` was last 0.
+  Status asked_error_;                 // The error of the last attempt to reserve space for `asked_`.
+  uint64_t reserve_through_ = 0;       // The last segment of the space reserve.
+  uint64_t reserve_failed_at_ = 0;     // `reserve_through_` at the last error other than a full disk.
+  Space reserve_space_;
   std::function<void()> on_prepared_;
   std::function<void()> on_space_;
   std::function<bool()> on_idle_;
@@ -197,6 +225,7 @@ class SegmentStore {
   uint64_t freed_ = 0;                   // Free() has run for all segments below this number, with or without success.
   std::vector<uint64_t> free_segments_;  // Numbers of segment files that can be reused.
   bool give_up_free_segments_ = false;
+  uint64_t give_back_below_ = 0;
   std::atomic<bool> stopped_{false};
   Thread thread_;
 };

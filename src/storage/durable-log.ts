@@ -9,6 +9,7 @@
  * - sublog.ts changes one log, and log-reader.ts reads it. They share the state in log-state.ts.
  * - tick-commit.ts batches the appends to all logs, and resolves their promises when they are durable.
  * - log-snapshots.ts stores the snapshot of a log in a second, hidden log.
+ * - reclaimer.ts returns the space of dropped entries to a disk that is nearly full.
  * - read-only-log.ts reads a directory while another process writes to it.
  * - journal-tools.ts inspects and repairs a directory.
  */
@@ -31,7 +32,7 @@ import {
 } from './journal-types.ts';
 import { asUserSees, isHidden, LOG_NUMBER, visibleLogs } from './log-snapshots.ts';
 import { ReadOnlyLog } from './read-only-log.ts';
-import { SnapshotHeadroom } from './snapshot-headroom.ts';
+import { Reclaimer } from './reclaimer.ts';
 import { discardUnfinished, LogCountLimit, Sublog } from './sublog.ts';
 import { TickCommit } from './tick-commit.ts';
 
@@ -68,18 +69,18 @@ export class DurableLog extends Sublog {
   readonly #journal: Journal;
   readonly #commit: TickCommit;
   readonly #logLimit: LogCountLimit;
-  readonly #headroom: SnapshotHeadroom;
+  readonly #reclaimer: Reclaimer;
   readonly #sublogs: Map<number, Sublog>;
   #closing: Promise<void> | null = null;
 
-  private constructor(journal: Journal, commit: TickCommit, headroom: SnapshotHeadroom, sublogs: Map<number, Sublog>) {
+  private constructor(journal: Journal, commit: TickCommit, reclaimer: Reclaimer, sublogs: Map<number, Sublog>) {
     const logLimit = new LogCountLimit(journal.sublogs());
-    super(0, journal, commit, logLimit, headroom);
+    super(0, journal, commit, logLimit, reclaimer);
     this.report = journal.report;
     this.#journal = journal;
     this.#commit = commit;
     this.#logLimit = logLimit;
-    this.#headroom = headroom;
+    this.#reclaimer = reclaimer;
     this.#sublogs = sublogs.set(0, this);
   }
 
@@ -98,6 +99,7 @@ export class DurableLog extends Sublog {
       ...rest,
       identity: { scribeId: DURABLE_LOG_OWNER },
       isExtended: true,
+      keepsReserve: true,
       // The user's limit counts only entries, but the journal's also counts headers. So give the journal twice as much.
       maxPendingBytes: maxPendingBytes * 2,
       onDamage: (range) => rest.onDamage?.(asUserSees(range)),
@@ -111,9 +113,9 @@ export class DurableLog extends Sublog {
     const journal: Journal = await retry(() => (create ? openOrCreate(journalOptions) : Journal.open(journalOptions)));
     const hidden = journal.sublogs().filter(isHidden);
     await Promise.all(hidden.map((sublog) => discardUnfinished(journal, commit, sublog)));
-    const headroom = new SnapshotHeadroom(journal, options.directory);
-    if (hidden.length > 0) await headroom.resume();
-    return new DurableLog(journal, commit, headroom, sublogs);
+    const reclaimer = new Reclaimer(journal, commit, options.directory);
+    reclaimer.dropped(); // the previous process may have ended before the space of its last drop had come back
+    return new DurableLog(journal, commit, reclaimer, sublogs);
   }
 
   /**
@@ -138,7 +140,7 @@ export class DurableLog extends Sublog {
     const known = this.#sublogs.get(number);
     if (known !== undefined) return known;
     checkArgument('number', number, LOG_NUMBER);
-    const sublog = new Sublog(number, this.#journal, this.#commit, this.#logLimit, this.#headroom);
+    const sublog = new Sublog(number, this.#journal, this.#commit, this.#logLimit, this.#reclaimer);
     this.#sublogs.set(number, sublog);
     return sublog;
   }

@@ -122,8 +122,9 @@ export interface DurableLogOptions extends WriteOptions {
   readonly onDamage?: (range: DamagedRange) => void;
   /**
    * Called with an error when there is no room for another segment file, and with null when there is room again. The
-   * error is NO_SPACE, or RESOURCE_EXHAUSTED if no file can be opened. Appends still work until the last segment is
-   * almost full. On a copy-on-write file system, the error can also mean that there is no room for a block.
+   * error is NO_SPACE, or RESOURCE_EXHAUSTED if no file can be opened. Appends still work until they reach the space
+   * that is reserved for compaction and snapshots. On a copy-on-write file system, the error can also mean that there
+   * is no room for a block.
    */
   readonly onSpace?: (shortage: ScriptoriumError | null) => void;
   /** Called every 10 s while `open` waits (up to 2 minutes) for the kernel to finish the writes of a killed process. */
@@ -135,6 +136,13 @@ export interface JournalOptions extends Omit<DurableLogOptions, 'create' | 'maxP
   readonly identity?: Partial<JournalIdentity>;
   /** Upgrades the directory to the on-disk format that `Journal.apply` needs for its atomic changes. Default false. */
   readonly isExtended?: boolean;
+  /** Makes appends leave disk space for compaction and for the snapshots of a `DurableLog`. Default false. */
+  readonly keepsReserve?: boolean;
+  /**
+   * How long an append may block while the disk provides space for the next segment: 1 ms to 1 minute. After that time,
+   * `admits` returns false. Default: no limit.
+   */
+  readonly maxSpaceWaitMillis?: number;
   /** Maximum bytes appended but not yet durable: 8 MiB to 1 GiB, default 64 MiB. Further appends get OVERLOADED. */
   readonly maxPendingBytes?: number;
   /** Called when all records up to `writeSequence` are durable. The newest disk write took `micros` microseconds. */

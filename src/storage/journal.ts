@@ -246,8 +246,8 @@ export class Journal {
   }
 
   /**
-   * Frees more disk space, by compacting more eagerly in the background. Normally, compaction must free more than four
-   * bytes for each byte that it copies. This call lowers that ratio to one, for the segments that are already full.
+   * Starts returning the space of dropped entries to the file system, even if compaction must copy much for that. Call
+   * this when the disk is nearly full.
    */
   reclaim(): void {
     translateErrors(() => this.#native.reclaim());

@@ -16,6 +16,7 @@ import { MAX_ENTRY_BYTES } from '../core/limits.ts';
 import { BatchStage } from '../wire/batch/batch-stage.ts';
 import { type Change, type DamagedRange, type SublogState, TERM } from './journal-types.ts';
 
+/** Must equal `kFirstSnapshotSublog` in native/journal/journal.h. */
 const FIRST_HIDDEN_SUBLOG = 2 ** 52;
 /** A snapshot is written in batches of about this size, so that appends to other logs never wait long behind it. */
 const BATCH_BYTES = 256 * 1024;
@@ -79,7 +80,6 @@ export function dropUnfinished(hidden: number, state: SublogState): Change | nul
 
 /**
  * Appends `pieces` to the hidden log, beginning at the index `firstPiece`, and resolves when all are durable.
- * @param headroom Its `check` is called before each batch, and rejects if the disk has too little space left.
  * @param write Appends one batch, and resolves when it is durable. It must copy the batch before it returns, because
  *   the next batch is filled in the same buffer while this one is being written.
  */
@@ -87,18 +87,15 @@ export async function writePieces(
   hidden: number,
   firstPiece: number,
   pieces: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
-  headroom: { check(writtenBytes: number): Promise<void> },
   write: (batch: Uint8Array) => Promise<void>,
 ): Promise<StoredSnapshot> {
   const stage = new BatchStage();
   let lastPiece = firstPiece - 1;
   let bytes = 0;
-  let writtenBytes = 0;
   let written = Promise.resolve();
   const writeStage = async (): Promise<void> => {
-    await Promise.all([written, headroom.check(writtenBytes)]);
+    await written;
     stage.close();
-    writtenBytes += stage.byteLength;
     written = write(stage.bytes.subarray(0, stage.byteLength));
     written.catch(() => {}); // Avoids an unhandled rejection. `written` is awaited later, unless `pieces` throws first.
     stage.clear();

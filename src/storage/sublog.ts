@@ -23,7 +23,7 @@ import {
   writePieces,
 } from './log-snapshots.ts';
 import { CutWatch, LogState } from './log-state.ts';
-import type { SnapshotHeadroom } from './snapshot-headroom.ts';
+import type { Reclaimer } from './reclaimer.ts';
 import type { Appender, AttachedValue, TickCommit } from './tick-commit.ts';
 
 /** Options of `truncateSuffix`, and of appends. */
@@ -169,7 +169,7 @@ export class Sublog extends LogReader {
   readonly #journal: Journal;
   readonly #commit: TickCommit;
   readonly #logLimit: LogCountLimit;
-  readonly #headroom: SnapshotHeadroom;
+  readonly #reclaimer: Reclaimer;
   readonly #readers = new WaitingReaders();
   readonly #appender: Appender;
   /**
@@ -184,20 +184,14 @@ export class Sublog extends LogReader {
   #isSavingSnapshot = false;
 
   /** @internal */
-  constructor(
-    sublog: number,
-    journal: Journal,
-    commit: TickCommit,
-    logLimit: LogCountLimit,
-    headroom: SnapshotHeadroom,
-  ) {
+  constructor(sublog: number, journal: Journal, commit: TickCommit, logLimit: LogCountLimit, reclaimer: Reclaimer) {
     const log = new LogState(journal, sublog);
     super(log);
     this.#log = log;
     this.#journal = journal;
     this.#commit = commit;
     this.#logLimit = logLimit;
-    this.#headroom = headroom;
+    this.#reclaimer = reclaimer;
     this.#durableFirstIndex = log.firstIndex;
     this.#appender = {
       sublog,
@@ -310,8 +304,8 @@ export class Sublog extends LogReader {
   }
 
   /**
-   * Drops the entries up to and including `index`, and resolves when that is durable. Disk space is freed only in whole
-   * segment files.
+   * Drops the entries up to and including `index`, and resolves when that is durable. This works on a full disk too.
+   * The disk space comes back in the background, in whole segment files.
    * @example await log.truncatePrefix(100); // firstIndex is now 101
    * @throws BEYOND_TAIL if `index` is above `lastIndex`; BAD_OPTION if it would leave a gap after the log's snapshot;
    * NO_SPACE, JOURNAL_FAILED, CLOSED.
@@ -349,6 +343,7 @@ export class Sublog extends LogReader {
     const durable = this.#commit.apply([{ sublog, truncateFrom: index, value: attached?.value }], () => {
       assert(kept.length > 0, 'a truncation that becomes durable was recorded as pending');
       kept.shift();
+      this.#reclaimer.dropped();
       attached?.onDurable();
     });
     kept.push(index - 1);
@@ -386,22 +381,15 @@ export class Sublog extends LogReader {
     this.#logLimit.take(hidden);
     this.#isSavingSnapshot = true;
     try {
-      const stored = await writePieces(
-        hidden,
-        this.#journal.sublog(hidden).tail.index + 1,
-        pieces,
-        this.#headroom,
-        (batch) => {
-          check();
-          return this.#commit.apply([{ sublog: hidden, batch }]);
-        },
-      );
+      const stored = await writePieces(hidden, this.#journal.sublog(hidden).tail.index + 1, pieces, (batch) => {
+        check();
+        return this.#commit.apply([{ sublog: hidden, batch }]);
+      });
       check();
       await this.#dropThrough(index, stored);
     } catch (error) {
       void discardUnfinished(this.#journal, this.#commit, hidden);
-      if (isScriptoriumError(error) && error.code === 'NO_SPACE' && this.#commit.refusal === null)
-        this.#journal.reclaim();
+      this.#reclaimer.dropped();
       throw error;
     } finally {
       this.#isSavingSnapshot = false;
@@ -434,6 +422,7 @@ export class Sublog extends LogReader {
     if (snapshot !== undefined) changes.push(switchTo(snapshotSublog(log.sublog), snapshot));
     const durable = this.#commit.apply(changes, () => {
       this.#durableFirstIndex = index + 1;
+      this.#reclaimer.dropped();
     });
     if (snapshot !== undefined) log.snapshot = snapshot;
     log.firstIndex = index + 1;

@@ -185,9 +185,8 @@ for (const restarts of [false, true]) {
     await assert.rejects(first.saveSnapshot(0, pieces(200)), noSpace);
     if (restarts) await first.close();
     await using log = restarts ? await DurableLog.open(options) : first;
+    while (log.stats().segments > 4 || log.stats().noSpace) await setTimeout(5, null, { signal: context.signal });
     await log.append(Buffer.from('appends go on'));
-    while (log.stats().segments > 4 || log.stats().freeSegments < 2)
-      await setTimeout(5, null, { signal: context.signal });
     let kept = 0;
     for await (const piece of log.snapshot ?? []) kept += Number(piece[0] === 30);
     assert.equal(kept, 30);

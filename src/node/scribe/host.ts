@@ -47,6 +47,11 @@ type HostOptions = SharingSecurity<ScribeNodeOptions>;
  * fsync.
  */
 const FREE_SEGMENTS = 16;
+/**
+ * How long an append may wait for the disk to provide the next segment. Votes and status requests wait behind the
+ * append, so the scribe then refuses the append, and the leader sends it again.
+ */
+const MAX_SPACE_WAIT_MILLIS = 50;
 
 /**
  * The receivers of the journal's events. They are created before the journal, which can report events while it opens.
@@ -312,6 +317,7 @@ function openJournal(options: HostOptions, routes: JournalRoutes): Promise<Journ
   const journalOptions: JournalOptions = {
     directory,
     freeSegments: FREE_SEGMENTS,
+    maxSpaceWaitMillis: MAX_SPACE_WAIT_MILLIS,
     ...(identity !== undefined && { identity }),
     ...(allowBuffered !== undefined && { allowBuffered }),
     ...writing,
