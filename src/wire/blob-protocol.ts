@@ -147,6 +147,11 @@ export const BLOB_CALLS = {
    * `bytes` is the size of the values that are waiting at the leader, or 0.
    */
   askSpace: struct({ bytes: u32 }),
+  /**
+   * Says that the next upload of this data blob on this link is the output of compaction. Such a data blob frees more
+   * space than it takes, so the scribe may store it in the space that is reserved for compaction.
+   */
+  useReserve: struct({ dataBlob: u64 }),
   /** Says which data blobs are still needed, so that the scribe can delete the others. */
   retainDataBlobs: struct({ catalog: DATA_BLOB_CATALOG }),
   archived: struct({ report: ARCHIVE_REPORT }),

@@ -109,6 +109,7 @@ export const FRAME_TYPES = {
   blobPiece: 108,
   awaitDataBlob: 109,
   keepOutOfLineValues: 110,
+  useReserve: 130,
   askSpace: 111,
   space: 112,
   outOfLinePiece: 113,

@@ -47,6 +47,7 @@ export const SINCE: {
     releaseDataBlobs: 19,
     keepSettings: 19,
     askToJoin: 19,
+    useReserve: 19,
   },
   changes: { archive: 19 },
   configurationVersions: { 4: 19, 5: 19 },

@@ -299,6 +299,7 @@ export const REQUESTS: { readonly [K in ClientRequest['kind']]: Extract<ClientRe
   },
   awaitDataBlob: { kind: 'awaitDataBlob', request: 6, dataBlob: 42, plan: { index: 43, term: 7 } },
   releaseDataBlobs: { kind: 'releaseDataBlobs', request: 6, ids: [7, 41] },
+  useReserve: { kind: 'useReserve', request: 6, dataBlob: 41 },
   holdDataBlobs: { kind: 'holdDataBlobs', request: 6 },
   takeSnapshot: { kind: 'takeSnapshot', request: 9 },
   skip: { kind: 'skip', request: 10, index: 77 },

@@ -68,6 +68,7 @@ const REQUESTS: Readonly<Record<ClientRequest['kind'], Roles>> = {
   awaitDataBlob: OPERATORS,
   keepOutOfLineValues: OPERATORS,
   askSpace: OPERATORS,
+  useReserve: OPERATORS,
   retainDataBlobs: OPERATORS,
   archived: OPERATORS,
   holdDataBlobs: OPERATORS,

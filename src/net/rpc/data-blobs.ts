@@ -31,8 +31,10 @@ export interface DataBlobStore {
    * Writes a data blob of 1 to MAX_DATA_BLOB_BYTES bytes, padded with zeros to whole blocks. Resolves when a quorum has
    * fsynced it. Rejects with the errors of the scribes, such as NO_SPACE or UNREACHABLE. Even after a rejection, some
    * scribes may have the data blob, so its id must not be reused for other bytes.
+   * @param isCompacted - True if the bytes are copies that will replace other data blobs. The scribes may then use the
+   * space that they reserve for compaction.
    */
-  write(id: number, bytes: readonly Uint8Array[]): Promise<void>;
+  write(id: number, bytes: readonly Uint8Array[], isCompacted?: boolean): Promise<void>;
   /**
    * Like `write`, but does not send the bytes. It appends a plan to the log instead, which tells each scribe how to
    * copy the bytes from the log and the data blobs that the scribe already has. Only the leader can do this. `plans`
@@ -41,8 +43,15 @@ export interface DataBlobStore {
    * Besides the errors of `write`, rejects with RANGE_GONE, BEYOND_TAIL or CORRUPT if too many scribes lack the bytes
    * to copy, for example because they have dropped that part of the log. So keep the bytes in memory until this call
    * resolves. If the call rejects, `write` the bytes under another id.
+   *
+   * A plan that copies from data blobs and not from the log counts as compaction, as with `isCompacted` in `write`.
    */
   assemble(id: number, plans: readonly Uint8Array[]): Promise<void>;
+  /**
+   * Resolves with the number of bytes of new data blobs for which a quorum of scribes has room, without their reserve
+   * for compaction. Resolves with infinity if too few scribes answer.
+   */
+  spaceBytes(): Promise<number>;
   /**
    * Reads a range from any scribe, and checks its checksums. Rejects with RANGE_GONE if every scribe says that it has
    * no such data blob, with CORRUPT if no copy is intact, and with UNREACHABLE or CONNECTION_LOST if a scribe that
@@ -155,11 +164,14 @@ class ScribeDataBlobs implements DataBlobStore {
     this.#reads = new Peers(access);
   }
 
-  async write(id: number, bytes: readonly Uint8Array[]): Promise<void> {
+  async write(id: number, bytes: readonly Uint8Array[], isCompacted = false): Promise<void> {
     const size = sizeOf(bytes);
     if (size === 0 || size > MAX_DATA_BLOB_BYTES)
       throw new ScriptoriumError('TOO_LARGE', `a data blob must have 1 to ${MAX_DATA_BLOB_BYTES} bytes, not ${size}`);
     const { scribes, quorum } = this.#current(this.#writes);
+    // Calls are sent in order, so this one need not be awaited. If it fails, as on a link to a scribe of the previous
+    // version, the upload can still succeed without the reserve.
+    for (const scribe of isCompacted ? scribes : []) scribe.call({ kind: 'useReserve', dataBlob: id }).catch(() => {});
     this.#checkQuorum({
       answers: await writeBlob(scribes, quorum, { kind: 'dataBlob', id, size }, encodePieces(bytes)),
       failed: [],
@@ -175,6 +187,13 @@ class ScribeDataBlobs implements DataBlobStore {
     const call = { kind: 'awaitDataBlob', dataBlob: id, plan: await this.#logPlan(id, plan) } as const;
     const { scribes, quorum } = this.#current(this.#writes);
     this.#checkQuorum(await assembleOn(scribes, quorum, call));
+  }
+
+  async spaceBytes(): Promise<number> {
+    const { scribes, quorum } = this.#current(this.#writes);
+    const call = { kind: 'askSpace', bytes: 0 } as const;
+    const { answers } = await askQuorum(scribes, quorum, (scribe) => ask(scribe, call, 'space'));
+    return answers.map(({ bytes }) => bytes).sort((one, other) => other - one)[quorum - 1] ?? Number.POSITIVE_INFINITY;
   }
 
   /** Throws unless a quorum of the current members has the data blob. Scribes removed during the write do not count. */

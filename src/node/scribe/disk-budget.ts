@@ -1,6 +1,7 @@
 /**
  * Tracks the free space of a scribe's disk. That space is in three places: in the file system, in segment files that
- * the journal keeps for reuse, and in a reserve file, which holds room for the snapshot that will free a full disk.
+ * the journal keeps for reuse, and in a reserve file, which holds room for the snapshot and the compaction that
+ * will free a full disk.
  *
  * The budget belongs to the scribe's host (host.ts), which owns the disk. The scribe's log (log.ts) uses the budget to
  * measure and to reserve space. It is the log that decides what to do about a shortage (retention/log-start.ts).

@@ -137,6 +137,11 @@ export class ScribeDriver {
     this.#grant();
   }
 
+  /** True if the journal has refused the last append, or if records wait for disk space. */
+  get isRefusing(): boolean {
+    return !this.#space.isClear;
+  }
+
   /** Lends the leader's link to the fast path, if the core allows that and the disk has room. */
   #grant(): void {
     assert(!this.#stopped, 'a stopped scribe does not start the fast path');

@@ -217,8 +217,8 @@ export class ScribeLog implements HostedLog {
   }
 
   spaceMeasured(): void {
-    this.#logStart.moveUp();
     this.#blobs.dataBlobs.measured(this.#logStart.headroomForDataBlobs(this.#host.budget.fileSystemBytes));
+    this.#logStart.moveUp();
   }
 
   halt(): void {
@@ -401,6 +401,8 @@ export class ScribeLog implements HostedLog {
       isJoining: () => this.#isJoining(),
       hasSpaceFor: (bytes) => this.#logStart.hasSpaceFor(bytes),
       headroomBytes: async () => this.#logStart.headroomForDataBlobs(await budget.readFileSystemBytes()),
+      compactionBytes: async () => this.#logStart.roomForCompaction(await budget.readFileSystemBytes()),
+      borrowed: () => budget.remeasure(),
       freeBytes: async () => (await budget.readFileSystemBytes()) + budget.reservedBytes,
       damaged: () => metrics.history.note('fault', { detail: "a blob is damaged on the scribe's disk" }),
       changed: (isFull) => this.#snapshotsChanged(isFull),

@@ -314,9 +314,9 @@ export class Services {
       },
     );
     return {
-      write: async (id, bytes) => {
+      write: async (id, bytes, isCompacted) => {
         this.#checkOwnsDataBlobs(name);
-        await store.write(id, bytes);
+        await store.write(id, bytes, isCompacted);
       },
       assemble: async (id, plans) => {
         this.#checkOwnsDataBlobs(name);
@@ -327,6 +327,7 @@ export class Services {
         checkCatalog(catalog, driver.tally.dataBlobsOpenAfter(catalog.index));
         await store.retain(catalog);
       },
+      spaceBytes: () => store.spaceBytes(),
       read: (id, offset, length) => store.read(id, offset, length),
       readTokenFor: (ranges) => store.readTokenFor(ranges),
       close: () => store.close(),

@@ -3,7 +3,7 @@
  * holds:
  * - Small metadata files. Each has two copies of its content, so that it survives damage to one of them.
  * - The reserve: a file that only occupies space. To free a full disk, a scribe drops the start of its log, but it must
- *   first store a new snapshot. The reserve provides the space for that snapshot.
+ *   first store a new snapshot. The reserve provides the space for that snapshot, and for the compaction of data blobs.
  *
  * docs/internals/disk-format.md describes the formats.
  */

@@ -34,6 +34,8 @@ const INDEX = list(u32, RUN);
 
 /** Compaction begins when the kept segments take more than this many times the space of their live blocks. */
 const MAX_SPACE_FACTOR = 1.2;
+/** On a nearly full disk, every kept segment is compacted that takes more than this many times its live blocks. */
+const TIGHT_SPACE_FACTOR = 1.1;
 /** Compaction also begins above this number of runs, because each run takes about 100 bytes of memory. */
 const MAX_RUNS = 2 ** 20;
 
@@ -53,10 +55,10 @@ const digitsOf = (segment: number): string => segment.toString(16).padStart(16, 
 const numbersIn = (names: readonly string[], pattern: RegExp): number[] =>
   names.flatMap((name) => pattern.exec(name)?.[1] ?? []).map((digits) => Number.parseInt(digits, 16));
 
-/** Returns how many bytes the segment wastes beyond what MAX_SPACE_FACTOR allows. The result may be negative. */
-function excessOf(segment: Segment): number {
+/** Returns how many bytes the segment wastes beyond what `factor` allows. The result may be negative. */
+function excessOf(segment: Segment, factor: number): number {
   segment.liveBlocks ??= segment.runs.reduce((sum, { blocks }) => sum + blocks, 0);
-  return segment.keptBytes - MAX_SPACE_FACTOR * BLOB_BLOCK_BYTES * segment.liveBlocks;
+  return segment.keptBytes - factor * BLOB_BLOCK_BYTES * segment.liveBlocks;
 }
 
 export class KeptSegments {
@@ -185,14 +187,16 @@ export class KeptSegments {
 
   /**
    * Chooses the segments to compact, the most wasteful first, and returns the ids of the data blobs in each. Returns an
-   * empty list while the kept segments as a whole stay within MAX_SPACE_FACTOR and MAX_RUNS. The file sizes are those
-   * known as of the last `sweep`.
+   * empty list while the kept segments as a whole stay within MAX_SPACE_FACTOR and MAX_RUNS, unless the disk
+   * `isNearlyFull`. The file sizes are those known as of the last `sweep`.
    */
-  victims(): number[][] {
+  victims(isNearlyFull = false): number[][] {
     const kept = [...this.#segments.values()].filter(({ keptBytes, runs }) => keptBytes > 0 && runs.length > 0);
     const isCrowded = kept.reduce((sum, { runs }) => sum + runs.length, 0) > MAX_RUNS;
-    const costs = kept.map((segment) => ({ ...segment, cost: isCrowded ? segment.runs.length : excessOf(segment) }));
-    if (costs.reduce((sum, { cost }) => sum + cost, 0) <= 0) return [];
+    const factor = isNearlyFull ? TIGHT_SPACE_FACTOR : MAX_SPACE_FACTOR;
+    const costOf = (segment: Segment): number => (isCrowded ? segment.runs.length : excessOf(segment, factor));
+    const costs = kept.map((segment) => ({ ...segment, cost: costOf(segment) }));
+    if (!isNearlyFull && costs.reduce((sum, { cost }) => sum + cost, 0) <= 0) return [];
     const worst = costs.filter(({ cost }) => cost > 0).sort((one, other) => other.cost - one.cost);
     return worst.map(({ runs }) => [...new Set(runs.map(({ dataBlob }) => dataBlob))]);
   }

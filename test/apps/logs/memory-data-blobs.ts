@@ -18,6 +18,9 @@ export class MemoryDataBlobs implements DataBlobStore {
   readonly log = new Map<number, Buffer>();
   /** The total size of the data blobs and plans that were sent to the scribes. */
   sentBytes = 0;
+  /** The room for new data blobs. Compaction may use `reserveBytes` more. */
+  capacityBytes = Number.POSITIVE_INFINITY;
+  reserveBytes = 0;
   calls = 0;
   readTokensUsed = 0;
   /** Injects faults by throwing or by delaying. It is awaited before each call, and also after a write. */
@@ -44,9 +47,13 @@ export class MemoryDataBlobs implements DataBlobStore {
     machine.packOpened?.(dataBlob, new Entry(index, 1, 0));
   }
 
-  async write(id: number, bytes: readonly Uint8Array[]): Promise<void> {
+  async spaceBytes(): Promise<number> {
+    return Math.max(0, this.capacityBytes - this.bytes);
+  }
+
+  async write(id: number, bytes: readonly Uint8Array[], isCompacted = false): Promise<void> {
     for (const { length } of bytes) this.sentBytes += length;
-    await this.#store(id, bytes);
+    await this.#store(id, bytes, isCompacted);
   }
 
   async assemble(id: number, plans: readonly Uint8Array[]): Promise<void> {
@@ -66,12 +73,16 @@ export class MemoryDataBlobs implements DataBlobStore {
       dataBlob: copier(this.stored),
       check: (start, end, expected) => assert.equal(crc32c(dataBlob, start, end), expected),
     });
-    await this.#store(id, [dataBlob]);
+    let isCompacted = false;
+    walkPlan(plan, { dataBlob: () => (isCompacted = true) });
+    await this.#store(id, [dataBlob], isCompacted);
   }
 
-  async #store(id: number, bytes: readonly Uint8Array[]): Promise<void> {
+  async #store(id: number, bytes: readonly Uint8Array[], isCompacted: boolean): Promise<void> {
     this.calls++;
     await this.disturb('write');
+    if (this.bytes + Buffer.concat(bytes).length > this.capacityBytes + (isCompacted ? this.reserveBytes : 0))
+      throw new ScriptoriumError('NO_SPACE', 'the disks are full');
     assert.ok(!this.stored.has(id), `data blob ${id} is written twice`);
     this.stored.set(id, Buffer.concat(bytes));
     this.#retain();

@@ -397,6 +397,54 @@ async function filled(context: TestContext, dataBlobs: number): Promise<FlushedL
   return it;
 }
 
+describe('full disks', () => {
+  const LOGS = Array.from({ length: 16 }, (_, at) => `log-${at}`);
+
+  /** Fills the disks with data blobs that each hold records of all logs. The reserve has room for two data blobs. */
+  async function full(context: TestContext): Promise<FlushedLogs> {
+    const world = new FlushedLogs(context, FLUSH_BYTES);
+    world.dataBlobs.reserveBytes = 2 * FLUSH_BYTES;
+    world.dataBlobs.capacityBytes = 0;
+    while (world.catalog.dataBlobs.length < 40) {
+      // Each data blob just fits, so the small extents are never merged.
+      world.dataBlobs.capacityBytes += FLUSH_BYTES;
+      await Promise.all(LOGS.map((name) => world.logs.log(name).append(Buffer.alloc(FLUSH_BYTES / 16 - 12))));
+      await world.pass(200);
+    }
+    return world;
+  }
+
+  for (const isSent of [false, true])
+    test(`one deleted log of sixteen gives its space back${isSent ? ' if the leader sends the copies' : ''}`, async (context) => {
+      const world = await full(context);
+      if (isSent) world.dataBlobs.assemble = () => Promise.reject(new ScriptoriumError('RANGE_GONE', 'no source'));
+      await world.logs.log('log-3').delete();
+      await world.pass(60_000);
+      assert.equal(world.dataBlobs.bytes, (15 / 16) * world.dataBlobs.capacityBytes);
+      assert.equal((await readAll(world.logs.log('log-4'))).length, 40);
+    });
+
+  test('a refused append starts compaction if something else has filled the disks', async (context) => {
+    const world = new FlushedLogs(context, FLUSH_BYTES);
+    for (let round = 0; round < 20; round++) {
+      // These extents are too large to be merged, and a quarter of each data blob is too little for ordinary compaction.
+      await Promise.all([
+        world.logs.log('a').append(Buffer.alloc(3000)),
+        world.logs.log('b').append(Buffer.alloc(1100)),
+      ]);
+      await world.pass(200);
+    }
+    await world.logs.log('b').delete();
+    await world.pass(60_000);
+    assert.ok(world.isAsleep && world.dataBlobs.bytes > world.catalog.storedBytes);
+    world.dataBlobs.capacityBytes = world.catalog.storedBytes;
+    world.dataBlobs.reserveBytes = world.dataBlobs.bytes;
+    world.flusher.admit(100);
+    await world.pass(60_000);
+    assert.equal(world.dataBlobs.bytes, world.catalog.storedBytes);
+  });
+});
+
 describe('eviction', () => {
   test('a cold data blob is compacted only when little of it is used', () => {
     const dataBlobs = [0.5, 0.2, 0.5].map((share, at) => ({

@@ -196,7 +196,8 @@ export async function keptSegments(world: World): Promise<void> {
   await logs.log('goes').delete();
   await cutPowerWhileFlushing(scene);
   const bound = 1.25 * KEPT.records * KEPT.recordBytes + SEGMENT_BYTES / 2;
-  const used = () => cluster.scribes.map((scribe) => cluster.diskOf(scribe).fileBytes);
+  const used = () =>
+    cluster.scribes.map((scribe) => cluster.diskOf(scribe)).map((disk) => disk.fileBytes - disk.reservedBytes);
   demand(await world.until(60_000, () => Math.max(...used()) <= bound), 'never-compacted', () => `${used()} bytes`);
   const survivor = random.pick([absent, unlucky]);
   // The status does not show rot that has not been read yet. If the scribe is never repaired, the read below fails.

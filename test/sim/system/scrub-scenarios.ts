@@ -77,7 +77,7 @@ async function startWithDataBlobs(world: World, minWorkers: number) {
     held: () => cluster.scribes.map((scribe) => filesOn(scribe).length),
     squeeze(...scribes: Scribe[]): void {
       for (const disk of scribes.map((scribe) => cluster.diskOf(scribe)))
-        disk.capacityBytes += 512 * KIBIBYTE - disk.freeBytes;
+        disk.capacityBytes += 576 * KIBIBYTE - disk.freeBytes - disk.reservedBytes;
     },
     async write(): Promise<void> {
       for (let index = 1; index <= RECORDS; index++) await log.append(recordOf(index));

@@ -84,8 +84,10 @@ export class DataBlobAssembler {
     const outcome = this.#turn.run(1, async () => {
       if (!keeper.wants(id)) return;
       const plan = (await this.#readLog(index, 1)).subarray(STUB_BYTES);
-      const size = walkPlan(plan);
-      await keeper.store(id, size, this.#pieces(size, plan, index));
+      const sources = new Set<'log' | 'data blob'>();
+      const size = walkPlan(plan, { command: () => sources.add('log'), dataBlob: () => sources.add('data blob') });
+      const isCompacted = sources.has('data blob') && !sources.has('log');
+      await keeper.store(id, size, this.#pieces(size, plan, index), isCompacted);
     });
     this.#waiting.add(index);
     this.#plans.set(id, { index, outcome });

@@ -10,6 +10,9 @@
  * 2. It takes effect, once the archive has the log up to the catalog's index.
  * 3. Its dead data blobs are deleted ("pruned"), once this disk's log has reached that index and no backup is reading.
  * A scribe that is short of disk space skips the waits in stages 2 and 3.
+ *
+ * A data blob that is only partly dead is freed by compaction, which first needs room for a copy of the live part. So
+ * new data must leave a reserve (retention/log-start.ts), and only the output of compaction may use that reserve.
  */
 
 import type { Alarms } from '../../../base/alarms/alarms.ts';
@@ -43,6 +46,8 @@ const RETRY_MILLIS = 250;
 const SHARE = { evictAbove: 0.5, evictDownTo: 0.4, takeBackUpTo: 0.3 };
 /** With tiering off, cold data blobs are fetched again up to this fraction of the space. The rest is for new data. */
 const SHARE_WITHOUT_TIERING = 0.9;
+/** A file takes at most this much more space than its data blob, for checksums and the file system's metadata. */
+const FILE_OVERHEAD_BYTES = 1024 * 1024;
 
 export interface KeeperOptions {
   readonly files: BlobFiles;
@@ -62,8 +67,12 @@ export interface KeeperOptions {
   readonly maxLocalBytes?: number | undefined;
   /** Measures how many bytes data blobs may still take. Negative if the journal is short of space. */
   headroomBytes(): Promise<number>;
-  /** Measures the free bytes of the file system, including the space that is reserved for the next snapshot. */
+  /** Measures how many bytes the leader's compaction may write. Unlike `headroomBytes`, this includes the reserve. */
+  compactionBytes(): Promise<number>;
+  /** Measures the free bytes of the file system, including the reserve file. */
   freeBytes(): Promise<number>;
+  /** Called after compaction has taken space out of the reserve file. */
+  borrowed(): void;
 }
 
 interface WaitingFacts extends Unarchived {
@@ -131,6 +140,12 @@ export class DataBlobKeeper {
   #lastSize = 0;
   /** The total space for data blobs in bytes, used or not; undefined before the first measurement. */
   #spaceBytes: number | undefined;
+  /** True if the last measurement found no room for another data blob of the largest size. */
+  #isNearlyFull = false;
+  /** The total size of the compacted data blobs that are being written now. The reserve file must not grow meanwhile. */
+  compactingBytes = 0;
+  /** The size of the largest data blob on this disk, and of all together, as of the last call of `measured`. */
+  sizes = { largestBytes: 0, totalBytes: 0 };
 
   constructor(options: KeeperOptions) {
     this.files = options.files;
@@ -173,8 +188,12 @@ export class DataBlobKeeper {
 
   /** Records a new measurement of how many more bytes data blobs may take. */
   measured(headroomBytes: number): void {
-    const spaceBytes = this.files.dataBlobs.reduce((sum, { size }) => sum + size, headroomBytes);
-    this.#spaceBytes = Math.min(Math.max(0, spaceBytes), Number.MAX_SAFE_INTEGER);
+    const { dataBlobs } = this.files;
+    const largestBytes = dataBlobs.reduce((largest, { size }) => Math.max(largest, size), 0);
+    const totalBytes = dataBlobs.reduce((sum, { size }) => sum + size, 0);
+    this.sizes = { largestBytes, totalBytes };
+    this.#isNearlyFull = headroomBytes < largestBytes;
+    this.#spaceBytes = Math.min(Math.max(0, totalBytes + headroomBytes), Number.MAX_SAFE_INTEGER);
   }
 
   /**
@@ -225,15 +244,16 @@ export class DataBlobKeeper {
   /**
    * Stores a data blob from pieces whose checksums have been checked. Rejects with NO_SPACE if the data blob would take
    * space that the log needs, with the errors of `checkMember`, and with those of `pieces` and of the file system.
+   * @param isCompacted - True if the data blob is the output of the leader's compaction, and so may use the reserve.
    */
-  async store(id: number, size: number, pieces: AsyncIterable<Piece>): Promise<void> {
+  async store(id: number, size: number, pieces: AsyncIterable<Piece>, isCompacted = false): Promise<void> {
     this.#options.checkMember();
-    this.#lastSize = size;
-    const stored = this.#store(id, size, pieces);
+    if (!isCompacted) this.#lastSize = size;
+    const stored = this.#store(id, size, pieces, isCompacted);
     this.#arriving.set(id, stored);
     try {
       await stored;
-      this.#isFull = false;
+      this.#isFull &&= isCompacted;
     } catch (error) {
       this.#isFull ||= codeOf(error) === 'NO_SPACE';
       throw error;
@@ -244,14 +264,30 @@ export class DataBlobKeeper {
   }
 
   /**
+   * Returns the data blobs to `rewrite` next, in order to free one kept segment; none if no segment is worth it. A
+   * segment is skipped if one of its data blobs is incomplete or damaged: that data blob gets its own file when it is
+   * repaired. A segment whose data blobs all fit on the disk is preferred, because copying only some may free nothing.
+   */
+  async nextToRewrite(): Promise<readonly number[]> {
+    const { files } = this;
+    const victims = files.kept
+      .victims(this.#isFull || this.#isNearlyFull)
+      .filter((ids) => ids.every((id) => files.find(id)?.isWhole));
+    if (victims.length === 0) return [];
+    const freeBytes = await this.#options.freeBytes();
+    return victims.find((ids) => this.#sizeOf(ids) <= freeBytes) ?? victims[0]!;
+  }
+
+  /**
    * Copies a data blob whose bytes are in kept journal segments into a file of its own, so that the segments can be
    * deleted. Resolves with false if that is not possible now.
    */
   async rewrite(id: number, pieces: () => Pieces): Promise<boolean> {
     const { files } = this;
-    if ((await this.#options.freeBytes()) < (files.find(id)?.blocks ?? 0) * BLOB_BLOCK_BYTES) return false;
+    const size = this.#sizeOf([id]);
+    if ((await this.#options.freeBytes()) < size) return false;
     try {
-      await files.folder.evenIfFull(() => files.store(id, pieces()));
+      await this.#withReserve(size, () => files.folder.evenIfFull(() => files.store(id, pieces())));
     } catch (error) {
       if (['RANGE_GONE', 'CORRUPT', 'NO_SPACE', 'CLOSED'].includes(codeOf(error))) return false;
       throw error;
@@ -278,7 +314,7 @@ export class DataBlobKeeper {
     await Promise.allSettled([this.#pruning, ...this.#arriving.values()]);
   }
 
-  async #store(id: number, size: number, pieces: AsyncIterable<Piece>): Promise<void> {
+  async #store(id: number, size: number, pieces: AsyncIterable<Piece>, isCompacted: boolean): Promise<void> {
     let left = size;
     const written = (bytes: number): void => {
       left -= bytes;
@@ -292,12 +328,44 @@ export class DataBlobKeeper {
     }
     this.#promisedBytes += size;
     try {
-      if ((await this.#options.headroomBytes()) < this.#promisedBytes || this.#count >= MAX_DATA_BLOBS)
+      const roomBytes = await (isCompacted ? this.#roomForCompaction() : this.#options.headroomBytes());
+      if (roomBytes < this.#promisedBytes || this.#count >= MAX_DATA_BLOBS)
         throw new ScriptoriumError('NO_SPACE', `this disk has no room for both its log and a ${size}-byte data blob`);
-      await this.files.store(id, counted());
+      const write = (): Promise<void> => this.files.store(id, counted());
+      await (isCompacted ? this.#withReserve(size, write) : write());
     } finally {
       written(left);
     }
+  }
+
+  /**
+   * Measures the room for the leader's compaction. Emptying a data blob of out-of-line values frees nothing until this
+   * scribe has rewritten the other data blobs in the same kept segments. So that rewriting gets its room first.
+   */
+  async #roomForCompaction(): Promise<number> {
+    const rewriteBytes = this.#sizeOf(await this.nextToRewrite());
+    const roomBytes = await this.#options.compactionBytes();
+    return rewriteBytes <= (await this.#options.freeBytes()) ? roomBytes - rewriteBytes : roomBytes;
+  }
+
+  /** Shrinks the reserve file until the file system has room for `size` more bytes, and then runs `write`. */
+  async #withReserve(size: number, write: () => Promise<void>): Promise<void> {
+    const { folder } = this.files;
+    let isBorrowed = false;
+    this.compactingBytes += size;
+    try {
+      const leftBytes = (await this.#options.freeBytes()) - this.compactingBytes - FILE_OVERHEAD_BYTES;
+      isBorrowed = leftBytes < folder.reservedBytes;
+      if (isBorrowed) await folder.reserve(Math.max(BLOB_BLOCK_BYTES, leftBytes));
+      await write();
+    } finally {
+      this.compactingBytes -= size;
+      if (isBorrowed) this.#options.borrowed();
+    }
+  }
+
+  #sizeOf(ids: readonly number[]): number {
+    return ids.reduce((sum, id) => sum + (this.files.find(id)?.blocks ?? 0) * BLOB_BLOCK_BYTES, 0);
   }
 
   /**

@@ -34,11 +34,11 @@ class Upload {
   #wake = (): void => {};
   #isAbandoned = false;
 
-  constructor({ dataBlobs, objects }: BlobStore, blob: NewBlob) {
+  constructor({ dataBlobs, objects }: BlobStore, blob: NewBlob, isCompacted: boolean) {
     this.#blob = blob;
     this.stored =
       blob.kind === 'dataBlob'
-        ? dataBlobs.store(blob.id, blob.size, this.#pieces())
+        ? dataBlobs.store(blob.id, blob.size, this.#pieces(), isCompacted)
         : objects.store(blob.kind, this.#pieces(), () => {
             assert(this.#descriptor !== null, 'an uploaded object is labelled only after `complete` has described it');
             return { descriptor: this.#descriptor, verification: null };
@@ -101,6 +101,8 @@ export class BlobService {
   readonly #uploads = new Map<number, Upload>();
   /** The error of the last failed upload. A request for an unknown or ended upload is refused with this error. */
   #failure: unknown = new ScriptoriumError('UNREACHABLE', 'there is no such upload on this link');
+  /** The data blob that this link last announced as the output of compaction. */
+  #compacted: number | null = null;
 
   constructor(store: BlobStore) {
     this.#store = store;
@@ -157,6 +159,9 @@ export class BlobService {
     switch (call.kind) {
       case 'beginBlob':
         return this.#begin(call.upload, call.blob);
+      case 'useReserve':
+        this.#compacted = call.dataBlob;
+        return;
       case 'writeBlob':
         return await this.#uploadOf(call).add(call.block, checked(pieceIn(Buffer.from(call.piece)), 'the upload'));
       case 'completeBlob':
@@ -190,7 +195,7 @@ export class BlobService {
   #begin(number: number, blob: NewBlob): void {
     if (this.#uploads.size >= MAX_UPLOADS || this.#uploads.has(number))
       throw new ScriptoriumError('OVERLOADED', 'too many blob uploads are in progress on this link');
-    const upload = new Upload(this.#store, blob);
+    const upload = new Upload(this.#store, blob, blob.kind === 'dataBlob' && blob.id === this.#compacted);
     this.#uploads.set(number, upload);
     const failed = (error: unknown): void => {
       this.#failure = error;

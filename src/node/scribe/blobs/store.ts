@@ -187,15 +187,14 @@ export class BlobStore {
 
   /**
    * Frees the kept segments whose content is mostly no longer needed. Each data blob that is still needed is copied
-   * into a file of its own. A segment is skipped if one of its data blobs is incomplete or damaged: that data blob gets
-   * its own file when it is repaired.
+   * into a file of its own.
    */
   async #compact(): Promise<void> {
     const { files, repair } = this;
     for (;;) {
       await this.scanner.sweep();
-      const victims = files.kept.victims().find((dataBlobs) => dataBlobs.every((id) => files.find(id)?.isWhole));
-      if (victims === undefined || repair.rounds.signal.aborted) return;
+      const victims = await this.dataBlobs.nextToRewrite();
+      if (victims.length === 0 || repair.rounds.signal.aborted) return;
       for (const id of victims) {
         const pieces = () => repair.rounds.throttled(files.pieces(id), () => this.dataBlobs.isFull);
         if (!(await this.dataBlobs.rewrite(id, pieces))) return;

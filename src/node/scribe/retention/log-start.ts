@@ -1,13 +1,16 @@
 /**
- * Keeps a scribe's disk from filling up. It has two jobs:
+ * Keeps a scribe's disk from filling up. It has three jobs:
  * - It drops old log entries and old snapshots, as plan.ts decides. This is called retention. An entry is dropped only
  *   if an intact, verified snapshot on the same disk covers it (R24). If the entry has an out-of-line value, the scribe
  *   first tries to preserve that value.
  * - It holds space for the next snapshot in a reserve file ("the reserve"). Entries can be dropped only after a
  *   snapshot is stored, so without the reserve, a disk that the log had filled could never be freed. While the space
  *   cannot be reserved, commands wait.
+ * - It holds space for the compaction of data blobs in the same file. Deleted records give their space back only after
+ *   the live records beside them were copied. The space is held in a file, and not merely left free, because other
+ *   scribes or programs may share the disk.
  *
- * `moveUp` does both jobs once. log.ts calls it whenever the snapshots or the free space change. As the log grows,
+ * `moveUp` does all jobs once. log.ts calls it whenever the snapshots or the free space change. As the log grows,
  * log.ts calls `durable()`, which runs `moveUp` from time to time.
  *
  * Constants whose names end in `_SEGMENTS` are sizes, measured in segments of the journal.
@@ -75,6 +78,8 @@ interface DiskFacts extends DiskSpace {
   readonly logBytes: number;
   /** The space that the next data blobs are expected to need; 0 or absent if the cluster stores none. */
   readonly dataBlobBytes?: number;
+  /** The size of the largest data blob on the disk, and of all together; absent if there is none. */
+  readonly dataBlobSizes?: { readonly largestBytes: number; readonly totalBytes: number };
 }
 
 /**
@@ -110,11 +115,21 @@ export function snapshotReserveOf({ freeBytes, segmentBytes, snapshotBytes, logB
 }
 
 /**
- * Returns the space that data blobs must leave free on the disk. It is one segment more than the threshold of
- * `isShortOfSpace`, so that the log has room to grow. This is not the size of the reserve file (`snapshotReserveOf`).
+ * Returns how many bytes to reserve for the compaction of data blobs. In the worst case, freeing one kept segment takes
+ * a copy of that segment's data blobs, two of which reach into the neighbouring segments.
  */
-const reserveOf = ({ segmentBytes, snapshotBytes, logBytes }: DiskFacts): number =>
-  snapshotBytes + logBytes + 2 * segmentBytes;
+function compactionReserveOf({ segmentBytes, dataBlobSizes }: DiskFacts): number {
+  const { largestBytes = 0, totalBytes = 0 } = dataBlobSizes ?? {};
+  return Math.min(totalBytes, segmentBytes + 2 * largestBytes);
+}
+
+/**
+ * Returns the space that new data blobs must leave free on the disk, counting the reserve file as free. It is at least
+ * one segment more than the threshold of `isShortOfSpace`, so that the log has room to grow. That segment is in addition
+ * to the reserve for compaction.
+ */
+const reserveOf = (disk: DiskFacts): number =>
+  disk.snapshotBytes + disk.logBytes + disk.segmentBytes + Math.max(disk.segmentBytes, compactionReserveOf(disk));
 
 export class LogStart {
   readonly #parts: LogStartParts;
@@ -175,6 +190,15 @@ export class LogStart {
   headroomForDataBlobs(freeBytes: number): number {
     const disk = this.#disk(freeBytes);
     return disk.freeBytes - reserveOf(disk);
+  }
+
+  /**
+   * Like `headroomForDataBlobs`, for the output of compaction. That output must leave room only for the next snapshot,
+   * and for the journal's next segment if the journal lacks it, because a compaction takes effect through the log.
+   */
+  roomForCompaction(freeBytes: number): number {
+    const disk = this.#disk(freeBytes);
+    return disk.freeBytes - snapshotReserveOf(disk) - (disk.isFull ? disk.segmentBytes : 0);
   }
 
   /**
@@ -266,24 +290,42 @@ export class LogStart {
   }
 
   /**
-   * Resizes the reserve for the next snapshot. While the disk has no room to grow the reserve, this makes commands
-   * wait: it raises the journal's headroom, which commands must leave free, to two segments.
+   * Resizes the reserve. While the disk has no room for the snapshot's part of the reserve, this makes commands wait: it
+   * raises the journal's headroom, which commands must leave free, to two segments.
    */
   #reserve(disk: DiskFacts): void {
     const { log, store, budget, blobs } = this.#parts;
     const minBytes = MIN_HEADROOM_SEGMENTS * disk.segmentBytes;
-    const bytes = store.unverified.length > 0 ? minBytes : snapshotReserveOf(disk);
-    assert(bytes >= minBytes, 'the reserve always has room for a small snapshot');
-    const waits = this.#isReserveShort && bytes > Math.max(minBytes, budget.reservedBytes);
+    const forSnapshot = store.unverified.length > 0 ? minBytes : snapshotReserveOf(disk);
+    assert(forSnapshot >= minBytes, 'the reserve always has room for a small snapshot');
+    const waits = this.#isReserveShort && forSnapshot > Math.max(minBytes, budget.reservedBytes);
     log.headroomBytes = waits ? 2 * disk.segmentBytes : minBytes;
-    if (budget.fileSystemBytes < bytes - budget.reservedBytes + (disk.dataBlobBytes ?? 0)) budget.giveUpFreeSegments();
-    if (this.#isReserving || bytes === budget.reservedBytes || blobs().objects.arriving.size > 0) return;
+    const wanted = forSnapshot + minBytes * Math.ceil(compactionReserveOf(disk) / minBytes);
+    if (budget.fileSystemBytes < wanted - budget.reservedBytes + (disk.dataBlobBytes ?? 0)) budget.giveUpFreeSegments();
+    const bytes = this.#attainable(disk, forSnapshot, wanted);
+    const isInUse = blobs().objects.arriving.size > 0 || blobs().dataBlobs.compactingBytes > 0;
+    if (this.#isReserving || bytes === budget.reservedBytes || isInUse) return;
     this.#isReserving = true;
     void budget.reserve(bytes).then((isDone) => {
       assert(this.#isReserving, 'the reserve is resized by one call at a time');
       this.#isReserving = false;
       this.#isReserveShort = !isDone;
+      // The measurement runs this method again, which may then add the part for compaction.
+      if (budget.reservedBytes === bytes && wanted > forSnapshot) budget.remeasure();
     });
+  }
+
+  /**
+   * Returns the size that the reserve should get now, from `forSnapshot` to `wanted`. The snapshot's part comes first,
+   * the journal's next segment second, and the part for compaction last. A journal that refuses entries even gets that
+   * part back, because the commands that delete records must pass through the log.
+   */
+  #attainable({ segmentBytes, isFull }: DiskFacts, forSnapshot: number, wanted: number): number {
+    const { budget, driver } = this.#parts;
+    if (budget.reservedBytes < forSnapshot || (isFull && driver.isRefusing)) return forSnapshot;
+    const stepBytes = MIN_HEADROOM_SEGMENTS * segmentBytes;
+    const spareBytes = stepBytes * Math.floor((budget.fileSystemBytes - segmentBytes) / stepBytes);
+    return Math.min(wanted, budget.reservedBytes + Math.max(0, spareBytes));
   }
 
   /** The bytes of out-of-line values that do not count towards the next snapshot; see MAX_COUNTED_BYTES. */
@@ -306,6 +348,7 @@ export class LogStart {
       snapshotBytes: newest?.bytes ?? 0,
       logBytes: log.sizes.after(newest?.id.index ?? 0),
       dataBlobBytes: this.#parts.blobs().dataBlobs.wantedBytes,
+      dataBlobSizes: this.#parts.blobs().dataBlobs.sizes,
     };
   }
 

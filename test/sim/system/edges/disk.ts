@@ -66,6 +66,11 @@ export class Disk {
     return this.blobs.bytes + this.kept.bytes;
   }
 
+  /** The part of `fileBytes` that holds no data, but space for snapshots and compaction. */
+  get reservedBytes(): number {
+    return this.blobs.files.get('RESERVE')?.bytes.length ?? 0;
+  }
+
   place(batch: StoredBatch): void {
     const { segment, position } = this.#end;
     batch.place = position + batch.bytes.length > SEGMENT_BYTES ? { segment: segment + 1, position: 0 } : this.#end;

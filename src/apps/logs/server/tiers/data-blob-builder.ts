@@ -200,6 +200,7 @@ export class DataBlobBuilder {
       return await dataBlobs.write(
         dataBlob,
         this.#flushes.map(({ content }) => content),
+        this.#compactions.length > 0,
       );
     await dataBlobs.assemble(dataBlob, this.#flushes.map(planOf)).catch((cause: unknown) => {
       // Throw NotAssembled for every error code, so that the flusher tries sending the bytes. `cause.code` describes

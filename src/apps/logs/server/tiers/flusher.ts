@@ -10,6 +10,10 @@
  * (../../state/tiers/planner.ts). A `DataBlobBuilder` carries the plans out. If either job falls behind, the method
  * `admit` makes appends wait.
  *
+ * When the scribes' disks are nearly full, compaction has only their reserve to write into. An ordinary sweep could use
+ * up that reserve and free nothing, because a data blob is freed only when the extents of all its logs have moved. So
+ * the flusher then runs "reclaiming" sweeps, which empty a few data blobs each and merge nothing.
+ *
  * The flusher also sends the catalog to the scribes. The catalog lists the data blobs that the state machine still
  * needs, so that the scribes can delete all other data blobs.
  *
@@ -20,7 +24,7 @@
 import { systemClock } from '../../../../base/clock.ts';
 import { isScriptoriumError } from '../../../../base/errors.ts';
 import { assert } from '../../../../core/assert.ts';
-import { PLAN, PLAN_QUERY, SWEEP_START, type SweepPosition } from '../../format/plans.ts';
+import { type Compaction, PLAN, PLAN_QUERY, SWEEP_START, type SweepPosition } from '../../format/plans.ts';
 import { type Catalog, type DataBlobUsage, decodeCatalog, encodeCatalogQuery } from '../../format/queries.ts';
 import { TIER_OPERATION } from '../../format/tiers.ts';
 import type { LogHost } from '../host.ts';
@@ -36,7 +40,9 @@ type Job = 'reading the catalog' | 'flushing' | 'compaction' | 'sending the cata
 interface Sweep {
   readonly isFlush: boolean;
   /** Ids of the data blobs that this sweep empties. */
-  readonly victims: readonly number[];
+  victims: readonly number[];
+  /** True if the sweep copies only the extents in `victims`, because the disks are nearly full. */
+  isReclaiming: boolean;
   /** Where the sweep continues. Null when it has ended. */
   next: SweepPosition | null;
   /** The earliest time, by the cluster's clock, at which a record of the visited logs exceeds its maximum age. */
@@ -62,6 +68,13 @@ const STEP_EXTENTS = 2048;
  * machine, and the pause leaves it time for commands.
  */
 const PAUSE_PER_PLANNING = 10;
+/**
+ * The scribes' disks count as nearly full when they have room for fewer flushes than this. The limit is above the size
+ * of any single write, so that reclaiming goes on until a refused write fits.
+ */
+const MIN_SPACE_FLUSHES = 4;
+/** The shortest pause after a sweep that has freed space on nearly full disks, as a fraction of the usual pause. */
+const RECLAIMING_PAUSE = 1 / 10;
 /** Longest sleep. Retention follows the cluster's clock, which may jump while the flusher sleeps. */
 const MAX_SLEEP_MILLIS = 60_000;
 
@@ -78,6 +91,8 @@ export class Flusher {
   #compactAt = 0;
   /** Whether a command was applied since the last compaction sweep began. */
   #hasChanged = true;
+  /** Whether any data blob was in use when the last compaction sweep began. */
+  #hasDataBlobs = false;
   /** A fingerprint of the last catalog that the scribes received, so that an unchanged catalog is not sent again. */
   #sentCatalog = '';
   #timer: { readonly at: number; cancel(): void } | null = null;
@@ -121,6 +136,8 @@ export class Flusher {
 
   /** Applies backpressure. Returns null if a command of `bytes` may be proposed now, and otherwise why it must wait. */
   admit(bytes: number): string | null {
+    // Full disks may refuse every command, so that none is applied. An attempt must then be enough to start a sweep.
+    if (!this.#hasChanged) this.applied();
     if (this.#tailBytes >= this.#maxTailBytes) {
       const why = this.error ?? 'they arrive faster than the scribes can store them';
       return `records of named logs wait to be flushed to a data blob (${why})`;
@@ -259,19 +276,14 @@ export class Flusher {
     if (isDone) this.#flushAt = NEVER;
   }
 
-  #beginCompactionIfDue({ dataBlobs, outOfLineDataBlob }: Catalog): void {
+  #beginCompactionIfDue(catalog: Catalog): void {
     assert(this.#compactionStep === null, 'a compaction sweep is not replaced while one of its steps runs');
     const { next, dueMillis, hasFailed } = this.#compacting;
     if (next !== null || systemClock.now() < this.#compactAt) return;
     if (!this.#hasChanged && !hasFailed && this.#host.loggedMillis() < dueMillis) return;
     this.#hasChanged = false;
-    this.#compacting = newSweep(
-      false,
-      this.#victims.choose(
-        dataBlobs.filter(({ id }) => id !== outOfLineDataBlob),
-        this.#host.coldTier()?.through ?? 0,
-      ),
-    );
+    this.#hasDataBlobs = catalog.dataBlobs.length > 0;
+    this.#compacting = newSweep(false, this.#victims.choose(closedIn(catalog), this.#host.coldTier()?.through ?? 0));
   }
 
   /**
@@ -280,13 +292,32 @@ export class Flusher {
    */
   async #compact(): Promise<boolean> {
     const sweep = this.#compacting;
-    const isDone = await this.#attempt('compaction', () => this.#step(sweep));
+    const isDone = await this.#attempt('compaction', () => this.#fitToSpace(sweep).then(() => this.#step(sweep)));
     sweep.hasFailed ||= !isDone;
     if (sweep.next !== null) return isDone;
     if (!sweep.hasFailed) this.#errors.delete('compaction');
     const pauseMillis = Math.min(PAUSE_PER_PLANNING * sweep.planningMillis, this.#host.flushing.flushMillis);
-    this.#compactAt = systemClock.now() + Math.max(tickMillisOf(this.#host.flushing), pauseMillis);
+    const hasReclaimed = sweep.isReclaiming && sweep.victims.length > 0 && !sweep.hasFailed;
+    const minPauseMillis = tickMillisOf(this.#host.flushing) * (hasReclaimed ? RECLAIMING_PAUSE : 1);
+    this.#compactAt = systemClock.now() + Math.max(minPauseMillis, pauseMillis);
     return isDone;
+  }
+
+  /**
+   * Restarts `sweep` as a reclaiming sweep if the disks are nearly full. If there is nothing to reclaim, the sweep goes
+   * on as it is while its next step fits. After that it only trims, because merges must not use up the reserve.
+   */
+  async #fitToSpace(sweep: Sweep): Promise<void> {
+    if (sweep.isReclaiming || !this.#hasDataBlobs) return;
+    const { flushBytes } = this.#host.flushing;
+    const spaceBytes = await this.#host.dataBlobs.spaceBytes();
+    if (spaceBytes >= MIN_SPACE_FLUSHES * flushBytes) return;
+    const coldThrough = this.#host.coldTier()?.through ?? 0;
+    const victims = mostWasteful(closedIn(await this.#catalog()).filter(({ id }) => id > coldThrough));
+    if (victims.length === 0 && spaceBytes >= flushBytes) return;
+    sweep.victims = victims;
+    sweep.isReclaiming = true;
+    sweep.next = SWEEP_START;
   }
 
   /**
@@ -312,8 +343,10 @@ export class Flusher {
 
   /** Collects plans from the state machine until `builder` is full or the sweep ends, and then carries them out. */
   async #build(sweep: Sweep, builder: DataBlobBuilder): Promise<void> {
-    const { isFlush, victims } = sweep;
-    const extentBytes = extentBytesOf(this.#host.flushing);
+    const { isFlush, isReclaiming, victims } = sweep;
+    // The planner merges only extents that are smaller than half of `extentBytes`, so with 1 it merges none.
+    const extentBytes = isReclaiming ? 1 : extentBytesOf(this.#host.flushing);
+    const leavesVictim = ({ extents }: Compaction): boolean => victims.includes(extents[0]!.dataBlob);
     while (sweep.next !== null && builder.freeBytes > 0) {
       const query = {
         isFlush,
@@ -327,7 +360,7 @@ export class Flusher {
       const nowMillis = this.#host.loggedMillis();
       const plan = PLAN.decode(await this.#host.readHint(PLAN_QUERY.encode({ ...query, nowMillis })));
       sweep.planningMillis += systemClock.now() - start;
-      builder.add(plan);
+      builder.add(isReclaiming ? { ...plan, compactions: plan.compactions.filter(leavesVictim) } : plan);
       sweep.next = plan.next;
       if (plan.dueMillis < Number.MAX_SAFE_INTEGER) sweep.dueMillis = Math.min(sweep.dueMillis, plan.dueMillis);
     }
@@ -380,8 +413,20 @@ export class Flusher {
 }
 
 function newSweep(isFlush: boolean, victims: readonly number[]): Sweep {
-  return { isFlush, victims, next: SWEEP_START, dueMillis: NEVER, hasFailed: false, planningMillis: 0 };
+  return {
+    isFlush,
+    victims,
+    isReclaiming: false,
+    next: SWEEP_START,
+    dueMillis: NEVER,
+    hasFailed: false,
+    planningMillis: 0,
+  };
 }
+
+/** Returns the data blobs of the catalog, except the one that still receives out-of-line values. */
+const closedIn = ({ dataBlobs, outOfLineDataBlob }: Catalog): DataBlobUsage[] =>
+  dataBlobs.filter(({ id }) => id !== outOfLineDataBlob);
 
 /**
  * A data blob is worth compacting when its size exceeds this multiple of the bytes in it that are still needed.
@@ -399,6 +444,8 @@ const MAX_COLD_SPACE_FACTOR = 8;
 const SEGMENT_FACTOR = 1.2;
 const MIN_SMALL_DATA_BLOBS = 16;
 const MAX_VICTIMS = 4096;
+/** On nearly full disks, a data blob is worth compacting once this fraction of it is no longer needed. */
+const MIN_WASTE = 1 / 32;
 
 /**
  * The compaction policy. Chooses victims, the data blobs that compaction should empty: data blobs with much unused
@@ -430,6 +477,28 @@ export class Victims {
     ]);
     return Array.from(chosen, ({ id }) => id).slice(0, MAX_VICTIMS);
   }
+}
+
+/**
+ * Chooses the victims of a reclaiming sweep, the most wasteful first. Their needed bytes together are at most the size
+ * of the largest data blob, for which every scribe's reserve has room (src/node/scribe/retention/log-start.ts).
+ *
+ * Data blobs with similar waste are taken in the order of their ids. Neighbouring data blobs of out-of-line values share
+ * journal segments, and a segment is freed without further copying only when all its data blobs are gone.
+ */
+function mostWasteful(dataBlobs: readonly DataBlobUsage[]): number[] {
+  const quartersUsed = ({ bytes, usedBytes }: DataBlobUsage): number => Math.round((4 * usedBytes) / bytes);
+  const candidates = dataBlobs
+    .filter(({ bytes, usedBytes }) => usedBytes <= (1 - MIN_WASTE) * bytes)
+    .sort((one, other) => quartersUsed(one) - quartersUsed(other) || one.id - other.id);
+  let leftBytes = dataBlobs.reduce((largest, { bytes }) => Math.max(largest, bytes), 0);
+  const victims: number[] = [];
+  for (const { id, usedBytes } of candidates.slice(0, MAX_VICTIMS)) {
+    leftBytes -= usedBytes;
+    if (leftBytes < 0) break;
+    victims.push(id);
+  }
+  return victims;
 }
 
 /**

@@ -15,6 +15,7 @@ import type { ColdTier } from '../../../../node/worker/built-in-service.ts';
 export class TieredDataBlobs implements DataBlobStore {
   readonly write: DataBlobStore['write'];
   readonly assemble: DataBlobStore['assemble'];
+  readonly spaceBytes: DataBlobStore['spaceBytes'];
   readonly retain: DataBlobStore['retain'];
   readonly close: DataBlobStore['close'];
   readonly #scribes: DataBlobStore;
@@ -29,6 +30,7 @@ export class TieredDataBlobs implements DataBlobStore {
     this.#cold = cold;
     this.write = scribes.write.bind(scribes);
     this.assemble = scribes.assemble.bind(scribes);
+    this.spaceBytes = scribes.spaceBytes.bind(scribes);
     this.retain = scribes.retain.bind(scribes);
     this.close = scribes.close.bind(scribes);
   }

@@ -1,0 +1,184 @@
+/**
+ * Tests on real file systems that named logs always have a way out of the scribes' full disks. Segments and data blobs
+ * are small, so that a disk is soon full.
+ */
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { FORMAT, Rig } from '../../src/apps/testing/rig.ts';
+import { isScriptoriumError } from '../../src/base/errors.ts';
+import { NAMED_LOGS, NamedLogs } from '../../src/logs.ts';
+import { Client } from '../../src/node/client/client.ts';
+import { formatScribe } from '../../src/ops/operator/files/cluster-file.ts';
+import { until } from '../../src/tools/cluster/until.ts';
+import { Random } from '../../src/tools/stress/random.ts';
+import { noLoopDisks } from '../harness/loop-disk.ts';
+import { budget } from '../harness/tier.ts';
+import { MEBIBYTE, ModelLog, secondsSince, seedsUpTo, smallDisk } from './disks.ts';
+
+const ON_DISK = { skip: noLoopDisks() };
+const PATIENCE_MILLIS = 120_000;
+/** All servers share one event loop, and its delays must not cause an election. */
+const TIMING = { electionTimeoutMillis: 3000 };
+const FLUSHING = { flushBytes: MEBIBYTE, flushMillis: 2000 };
+
+/** Scribes with their directories on the given disks, one worker, and a client. */
+class Servers implements AsyncDisposable {
+  readonly #rig: Rig;
+  readonly #directories: readonly string[];
+  /** The logs with an append whose outcome is unknown. They may have more records than their models. */
+  readonly #uncertain = new Set<ModelLog>();
+  #client: Client | null = null;
+
+  private constructor(rig: Rig, directories: readonly string[]) {
+    this.#rig = rig;
+    this.#directories = directories;
+  }
+
+  static async start(disks: readonly string[]): Promise<Servers> {
+    const rig = await Rig.create({ scribes: disks.length });
+    const directories = disks.map((disk, number) => join(disk, `s${number}`));
+    for (const [number, directory] of directories.entries())
+      await formatScribe(rig.file, `s${number}`, directory, FORMAT);
+    const servers = new Servers(rig, directories);
+    await servers.restart();
+    return servers;
+  }
+
+  async restart(): Promise<void> {
+    await this.#client?.close();
+    await this.#rig.stopAll();
+    for (const [number, directory] of this.#directories.entries())
+      await this.#rig.startScribe(number, { ...TIMING, directory });
+    const { address } = await this.#rig.startWorker('w', { ...TIMING, machine: NAMED_LOGS, flushing: FLUSHING });
+    this.#client = await Client.connect({ workers: [address] });
+  }
+
+  logOf(model: ModelLog, deadlineMillis = PATIENCE_MILLIS) {
+    return new NamedLogs(this.#client!, { deadlineMillis }).log(model.name);
+  }
+
+  /** Appends about `bytes` to one log. Resolves with the bytes appended, or with undefined if the leader refuses. */
+  async append(model: ModelLog, bytes: number): Promise<number | undefined> {
+    const records = model.nextRecords(bytes);
+    try {
+      // The leader holds a command for most of its deadline before it refuses it, so the deadline is short.
+      await this.logOf(model, 2000).appendBatch(records, { at: model.nextIndex });
+    } catch (error) {
+      if (!isScriptoriumError(error)) throw error;
+      if (error.code === 'INDEX_TAKEN') model.nextIndex = error.nextIndex!;
+      if (error.outcome === 'unknown') this.#uncertain.add(model);
+      return undefined;
+    }
+    model.nextIndex += records.length;
+    return records.length * model.recordBytes;
+  }
+
+  /** Deletes the oldest `count` records of a log. If that leaves none, deletes the log. */
+  async drop(model: ModelLog, count: number): Promise<void> {
+    model.firstIndex += count;
+    // An append with an unknown outcome could still land in a log that was deleted and created again.
+    if (model.count > 0 || this.#uncertain.has(model))
+      return await this.logOf(model).truncatePrefix(model.firstIndex - 1);
+    await this.logOf(model).delete();
+    model.firstIndex = 1;
+    model.nextIndex = 1;
+  }
+
+  /** Appends to the logs that `next` chooses, until an append is refused and a scribe reports a full disk. */
+  async fill(next: () => ModelLog, bytes: () => number): Promise<void> {
+    const isFull = (): boolean => this.#rig.scribes.some((scribe) => scribe.status().dataBlobs.isFull);
+    while ((await this.append(next(), bytes())) !== undefined || !isFull());
+  }
+
+  /** Appends at least `bytes` to a log, and waits for space where necessary. Reports how long that has taken. */
+  async resume(context: TestContext, model: ModelLog, bytes: number, since: number): Promise<void> {
+    const append = (): Promise<number | undefined> => this.append(model, MEBIBYTE / 4);
+    let left = bytes - (await until('the first append', append, PATIENCE_MILLIS));
+    const first = secondsSince(since);
+    while (left > 0) left -= await until(`space for ${left} more bytes`, append, PATIENCE_MILLIS);
+    context.diagnostic(`resumed after ${first} s; ${Math.round(bytes / MEBIBYTE)} MiB after ${secondsSince(since)} s`);
+  }
+
+  async assertIntact(models: readonly ModelLog[]): Promise<void> {
+    for (const model of models) {
+      const limit = this.#uncertain.has(model) ? { limit: model.count } : {};
+      if (model.count > 0) assert.ok(await model.matches(this.logOf(model).read(limit)), `log ${model.name}`);
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#client?.close();
+    await this.#rig.close();
+  }
+}
+
+test('S27: a deleted log gives its space back although every data blob has live records', ON_DISK, async (context) => {
+  await using servers = await Servers.start([smallDisk(context, 176).path]);
+  const deleted = new ModelLog('deleted', 300_000);
+  const kept = new ModelLog('kept', 100_000);
+  await servers.fill(
+    () => (kept.count < deleted.count ? kept : deleted),
+    () => 1,
+  );
+  await servers.logOf(deleted).delete();
+  await servers.resume(
+    context,
+    new ModelLog('new', 300_000),
+    (deleted.count * deleted.recordBytes) / 2,
+    performance.now(),
+  );
+  await servers.assertIntact([kept]);
+});
+
+/** Deletes or trims logs at random, until at least `share` of their bytes are gone. Resolves with those bytes. */
+async function dropAtRandom(
+  random: Random,
+  servers: Servers,
+  models: readonly ModelLog[],
+  share: number,
+): Promise<number> {
+  const goalBytes = share * models.reduce((sum, { count, recordBytes }) => sum + count * recordBytes, 0);
+  let droppedBytes = 0;
+  while (droppedBytes < goalBytes) {
+    const model = random.pick(models.filter(({ count }) => count > 0));
+    const count = random.chance(0.5) ? model.count : random.integer(0, model.count) + 1;
+    droppedBytes += count * model.recordBytes;
+    await servers.drop(model, count);
+  }
+  return droppedBytes;
+}
+
+const LAYOUTS: Record<string, (context: TestContext) => string[]> = {
+  'three scribes on one disk': (context) => Array(3).fill(smallDisk(context, 448).path),
+  'one scribe': (context) => [smallDisk(context, 176).path],
+  'three scribes': (context) => [160, 160, 176].map((mebibytes) => smallDisk(context, mebibytes).path),
+};
+
+for (const seed of seedsUpTo(budget(3, 30))) {
+  const [layout, disksFor] = Object.entries(LAYOUTS)[seed % 3]!;
+  test(`S27: appends resume after a random part was deleted (seed ${seed}, ${layout})`, ON_DISK, async (context) => {
+    const random = new Random(seed);
+    await using servers = await Servers.start(disksFor(context));
+    // Records from 16 KiB on are out-of-line values, which stay in journal segments. Smaller records are flushed.
+    const sizes = random.pick([
+      [2000, 9000],
+      [40_000, 300_000],
+      [500, 9000, 40_000, 300_000],
+    ]);
+    const models = Array.from(
+      { length: random.pick([3, 8, 40]) },
+      (_, at) => new ModelLog(`log-${at}`, random.pick(sizes)),
+    );
+    let busy = models;
+    const next = (): ModelLog => {
+      if (random.chance(0.01)) busy = [random.pick(models), ...random.subset(models, 0.5)];
+      return random.pick(busy);
+    };
+    await servers.fill(next, () => random.skewed(50_000, 500_000));
+    const droppedBytes = await dropAtRandom(random, servers, models, 0.2 + 0.5 * random.next());
+    if (seed % 2 === 0) await servers.restart();
+    await servers.resume(context, models[0]!, droppedBytes / 2, performance.now());
+    await servers.assertIntact(models);
+  });
+}
