@@ -56,8 +56,8 @@ export interface NodeSettings
   readonly secret?: string | Uint8Array | undefined;
   /**
    * While the secret is being changed: the old secret. The node then works with nodes and clients that have either
-   * secret. Restart the nodes one by one with both secrets. When `scriptorium check` reports `droppable-secret`, restart
-   * them one by one without this option. Requires `secret`.
+   * secret. Restart the nodes one by one with both secrets. When `scriptorium check` reports `droppable-secret`,
+   * restart them one by one without this option. Requires `secret`.
    * @defaultValue none
    */
   readonly previousSecret?: string | Uint8Array | undefined;

@@ -179,8 +179,9 @@ export async function listObjects(
  * quorum has stored such an object. If too few scribes answer to show that, the call rejects with the errors of the
  * other scribes.
  *
- * @param minAnswers How many scribes must answer (`answersForAbsence`). A caller that does not know the configuration leaves
- * it out. Half of the scribes must then answer, which is enough only if the commit quorum is at least a majority.
+ * @param minAnswers How many scribes must answer (`answersForAbsence`). A caller that does not know the configuration
+ * leaves it out. Half of the scribes must then answer, which is enough only if the commit quorum is at least a
+ * majority.
  */
 export async function searchObjects(
   holders: readonly BlobHolder[],

@@ -84,8 +84,8 @@ export async function deriveAuthority(secret: Uint8Array): Promise<CertificateWi
 }
 
 /**
- * Returns a certificate, as PEM, in which the authority `previous` vouches for the authority `next`. Whoever trusts only
- * `previous` then accepts a certificate from `next` that is shown together with this cross-certificate.
+ * Returns a certificate, as PEM, in which the authority `previous` vouches for the authority `next`. Whoever trusts
+ * only `previous` then accepts a certificate from `next` that is shown together with this cross-certificate.
  *
  * Both authorities must have the same name. Our authorities allow no intermediate authority below them, but a
  * certificate whose subject and issuer have the same name does not count as one (RFC 5280, section 4.2.1.9).

@@ -74,8 +74,8 @@ export async function storeBundle(place: BundlePlace, configuration: Configurati
 
 /**
  * Makes the stored code independent of a secret or an authority that is being replaced. The running code is not enough:
- * replaying the log, rolling a migration back and repairing the archive all need earlier code. Resolves when a quorum of
- * scribes has each trusted bundle with a signature from this worker's own issuer. Rejects with a scribe's error.
+ * replaying the log, rolling a migration back and repairing the archive all need earlier code. Resolves when a quorum
+ * of scribes has each trusted bundle with a signature from this worker's own issuer. Rejects with a scribe's error.
  */
 export async function signAllBundles(place: BundlePlace, configuration: Configuration): Promise<void> {
   const credentials = place.access.security?.credentials ?? null;

@@ -269,7 +269,8 @@ function whyInDoubt(setting: ArchiveSetting, absent: readonly string[], survey: 
 
 /**
  * A folder may lie on the disk of the leader's host, unless a worker on another host has seen it. That is acceptable
- * only if a commit quorum of the scribes is on that host too, because the cluster then does not outlive the host anyway.
+ * only if a commit quorum of the scribes is on that host too, because the cluster then does not outlive the host
+ * anyway.
  */
 function whyTiedToHost(
   setting: ArchiveSetting,

@@ -1,5 +1,6 @@
 /**
- * Maintains the list of workers that the log keeps for the archive (`Configuration.archiveWorkers`), as a pure function.
+ * Maintains the list of workers that the log keeps for the archive (`Configuration.archiveWorkers`), as a pure
+ * function.
  *
  * Workers are not members of the cluster, so a leader sees only those that are connected now. That is too little before
  * the archive gets the only copy of a record: the one worker whose folder differs from the leader's may be restarting.
@@ -7,8 +8,8 @@
  * worker in its own store (access-check.ts, decision 0138).
  *
  * A worker that has left for good must not stop tiering for ever. It is taken off the list, but only while a witness
- * stays on the list. A witness is another worker whose mark is in the leader's store. A leader whose store nobody shares
- * has no witness, so waiting alone never makes such a store trusted.
+ * stays on the list. A witness is another worker whose mark is in the leader's store. A leader whose store nobody
+ * shares has no witness, so waiting alone never makes such a store trusted.
  */
 
 import { MAX_ARCHIVE_WORKERS } from '../../../core/limits.ts';
