@@ -241,6 +241,8 @@ export class Servers {
     peersOf(plan); // refuses wrong options before any file is opened
     const roles = (['scribe', 'worker'] as const).filter((role) => plan[role] !== null);
     const certificates = plan.tls === undefined ? undefined : await IssuedCertificates.open(plan.tls, roles, plan.log);
+    if (plan.insecure === true && plan.secret === null && certificates === undefined)
+      plan.log.warn({}, 'there are no certificates: anyone who can reach this port can read and change everything');
     const servers = new Servers(plan, certificates);
     try {
       await Promise.race([servers.started, servers.#peering.waiter.begun]);

@@ -44,7 +44,7 @@ export interface NodeSettings
    * addresses. An answer with fewer addresses never removes a member. `address`, if given, must be an IP address; by
    * default it is the address of the name that belongs to this host.
    * @defaultValue none: each entry of `peers` is one node
-   * @example await startNode({ directory, machine, secret, peers: ['shop.default.svc:7101'], peerCount: 3 });
+   * @example await startNode({ directory: 'data', machine, tls: 'tls', peers: ['shop.svc:7101'], peerCount: 3 });
    */
   readonly peerCount?: number | undefined;
   /**

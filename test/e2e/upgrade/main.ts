@@ -169,9 +169,11 @@ async function otherStoreIsRefused(cluster: Cluster, rolling: Rolling, previous:
 
 async function rehearse(machine: string, previous: Build, current: Build): Promise<void> {
   const { options, workload: make } = MACHINES[machine]!;
-  // The previous build makes the cluster, with its own `init`, which still created empty clusters.
+  // A build whose `init` still creates empty clusters makes the cluster itself.
+  const help = await runCommand(process.execPath, previous.program, 'init', '--help');
   const init: ClusterOptions['make'] = (layout) => mustRun(['init', ...initFlagsOf(layout)], previous.program);
-  await Cluster.with({ ...options, workers: 2, program: previous.program, make: init }, async (cluster) => {
+  const maker = help.stdout.includes('--only') ? { make: init } : {};
+  await Cluster.with({ ...options, workers: 2, program: previous.program, ...maker }, async (cluster) => {
     const workers = cluster.workers.map(({ address }) => address);
     await using oldClient = await previous.main.Client.connect({ workers });
     await using operator = await current.main.Client.connect({ workers });
