@@ -317,6 +317,20 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     ],
   },
   {
+    name: 'the archived log waits for a data blob that the scribes have lost',
+    scenario: 'unarchivedLoss',
+    caughtBy: 'archive-stalls',
+    seed: 1,
+    patches: [{ file: 'ops/archive/service/prerequisites.js', find: 'if (isCorrupt(error) ||', replace: 'if (' }],
+  },
+  {
+    name: 'an archive with a gap waits for a snapshot without lost data blobs',
+    scenario: 'lossAndGap',
+    caughtBy: 'archive-stalls',
+    seed: 1,
+    patches: [{ file: 'ops/archive/service/uploader.js', find: 'acceptsLoss ? await', replace: 'false ? await' }],
+  },
+  {
     name: 'a scribe drops log that is not archived',
     scenario: 'archive',
     caughtBy: 'hole-in-archive',

@@ -48,11 +48,13 @@ import { rollback } from './rollback-scenario.ts';
 import {
   foreignDataBlobs,
   lastHolder,
+  lossAndGap,
   lostSegments,
   partialRestore,
   repairedDataBlobs,
   repairedHistory,
   tiering,
+  unarchivedLoss,
   unmountedShare,
 } from './scrub-scenarios.ts';
 import {
@@ -572,7 +574,9 @@ export const SCENARIOS = {
   repairedHistory,
   repairedDataBlobs,
   lastHolder,
+  lossAndGap,
   partialRestore,
+  unarchivedLoss,
   tiering,
   unmountedShare,
   foreignDataBlobs,

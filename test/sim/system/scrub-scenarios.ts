@@ -5,6 +5,7 @@
 
 import { logsStats } from '../../../src/apps/logs/server/status.ts';
 import { Archive } from '../../../src/ops/archive/archive.ts';
+import { dataBlobKey } from '../../../src/ops/archive/format/names.ts';
 import { isFault, orFault } from '../../../src/ops/archive/reading.ts';
 import { archiveStats } from '../../../src/ops/archive/service/status.ts';
 import { verifyArchive } from '../../../src/ops/operator/archive/verify.ts';
@@ -337,6 +338,63 @@ export async function lastHolder(world: World): Promise<void> {
   cluster.kill(leaver);
   await stage.read();
 }
+
+/**
+ * All scribes lose a live data blob before it is archived, with or without a gap in the archive. The archive must go
+ * on, name the data blob, and restore the later records.
+ */
+async function archiveAfterLoss(world: World, hasGap: boolean): Promise<void> {
+  const stage = await startWithDataBlobs(world, 1);
+  const { cluster, random, soon, told, level, progress } = stage;
+  await stage.log.append(recordOf(1));
+  await level();
+  world.bucket.failing = 1;
+  for (let index = 2; index <= RECORDS; index++) await stage.log.append(recordOf(index));
+  await world.sleep(3000);
+  await soon(PROGRESS, 'a snapshot is taken', () => snapshot(stage));
+  if (hasGap) {
+    cluster.scribeOptions = { maxUnarchivedBytes: 0 };
+    for (const scribe of cluster.scribes) await cluster.stop(scribe);
+    cluster.startAll();
+    const compact = () => succeeds(cluster.workers[0]!.node!.takeSnapshot({ compact: true }));
+    await soon(PROGRESS, 'the log is compacted', compact);
+  }
+  for (const server of [...cluster.scribes, ...cluster.workers]) cluster.kill(server);
+  const [name] = stage.filesOn(cluster.scribes[0]!).at(-2)!;
+  // A scribe that still has the log would build an absent data blob again.
+  const isAbsent = hasGap && random.chance(0.5);
+  for (const { blobs } of cluster.scribes.map((scribe) => cluster.diskOf(scribe))) {
+    if (isAbsent) blobs.files.delete(name);
+    else rotAt(blobs.files.get(name)!, 100);
+    blobs.sync();
+  }
+  world.bucket.failing = 0;
+  cluster.startAll();
+  await stage.log.append(recordOf(RECORDS + 1));
+  await level();
+  await told('lost-data-blob');
+  const key = dataBlobKey(Number(idOfFile(name)));
+  demand(progress()!.scrub!.fault!.includes(key), 'healthy-while-archive-fails', () => `${key} is not named`);
+  demand(progress()!.gaps.length === Number(hasGap), 'gap-not-told', () => JSON.stringify(progress()));
+
+  for (const server of [...cluster.scribes, ...cluster.workers]) cluster.kill(server);
+  const { withArchive } = cluster.operator.load('ops/operator/archive/open.js');
+  const { restoreFromArchive } = cluster.operator.load('ops/operator/archive/restore.js');
+  const restore = (withoutLostDataBlobs: boolean) => {
+    cluster.file = cluster.newFile();
+    const homes = cluster.scribes.map((scribe) => ({ scribeId: scribe.name, directory: cluster.directoryOf(scribe) }));
+    return withArchive(ARCHIVE, (it) => restoreFromArchive(it, cluster.file, homes, { withoutLostDataBlobs }));
+  };
+  demand(!(await succeeds(restore(false))), 'record-lost', () => 'a restore is silent about the lost data blob');
+  cluster.file = (await restore(true)).cluster;
+  cluster.startAll();
+  const log = (await new LogWorkload(cluster).connect('heir')).log('orders');
+  const { lastIndex } = await log.status();
+  demand(lastIndex === RECORDS + 1, 'record-lost', () => `the restored log ends at ${lastIndex}`);
+}
+
+export const unarchivedLoss = (world: World): Promise<void> => archiveAfterLoss(world, false);
+export const lossAndGap = (world: World): Promise<void> => archiveAfterLoss(world, true);
 
 /**
  * A cluster is restored without one data blob. It must serve the rest, report the loss, and be healthy after a trim

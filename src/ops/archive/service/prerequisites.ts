@@ -1,6 +1,8 @@
 /**
  * Uploads the prerequisites of a snapshot or an archive segment: the data blobs and bundles that it refers to. The
  * uploader writes the snapshot or segment only after its prerequisites, so everything in the archive can be restored.
+ * The exception is a data blob that the scribes have lost. Waiting for it would keep all later writes out of the
+ * archive. So a segment lists that data blob although the archive lacks it, and a restore reports the loss.
  *
  * The hard part is to know which data blobs are needed, because only the state machine understands the commands. A data
  * blob goes through up to three stages:
@@ -18,7 +20,9 @@
 
 import { pause } from '../../../base/clock.ts';
 import { allEnded } from '../../../base/concurrency.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
 import { type Batch, type Index, lastIndex, type MachineCode } from '../../../core/types.ts';
+import { isCorrupt } from '../../../net/rpc/blobs.ts';
 import { versionOf } from '../../../node/machine/code.ts';
 import type { BuiltInContext, StoredHistory } from '../../../node/worker/built-in-service.ts';
 import { type DataBlobCatalog, deadBy, MAX_LATER_DATA_BLOBS } from '../../../wire/data-blob.ts';
@@ -26,6 +30,7 @@ import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { Archive } from '../archive.ts';
 import type { SnapshotDataBlobs } from '../format/contents.ts';
 import { checkedBundle, isFault, orFault } from '../reading.ts';
+import { isGone } from './attempts.ts';
 
 /** The number of concurrent uploads. Each upload holds a whole data blob in memory. */
 const DATA_BLOBS_AT_ONCE = 3;
@@ -42,6 +47,8 @@ export interface PrerequisiteParts {
    * that index. This does no harm, because each of them is either archived or not needed.
    */
   since(): Index;
+  /** Called with the data blobs that a segment or a snapshot is about to list, although they are lost. */
+  lost(ids: readonly number[]): void;
 }
 
 export class Prerequisites {
@@ -76,12 +83,16 @@ export class Prerequisites {
       if (isFault(await orFault(archive.getDataBlob(id, signal)))) this.#dataBlobs.delete(id);
       this.#unread.delete(id);
     }
-    await this.#putDataBlobs(needed);
+    const lost = await this.#putDataBlobs(needed);
+    if (lost.length > 0) this.#parts.lost(lost);
     return needed;
   }
 
-  /** Uploads what a snapshot needs. Resolves with the list of data blobs to store with the snapshot. */
-  async ofSnapshot({ id: { index }, code }: Snapshot): Promise<SnapshotDataBlobs> {
+  /**
+   * Uploads what a snapshot needs. Resolves with the list of data blobs to store with the snapshot. Rejects with
+   * RANGE_GONE if the scribes have lost one of those data blobs, unless its id is in `mayLack`.
+   */
+  async ofSnapshot({ id: { index }, code }: Snapshot, mayLack?: ReadonlySet<number>): Promise<SnapshotDataBlobs> {
     if (code !== null) await this.#putBundle(code);
     // The snapshot may refer to a data blob that is still growing. An archived object cannot be changed later, so wait
     // until the data blob is closed.
@@ -90,8 +101,18 @@ export class Prerequisites {
       this.#parts.signal.throwIfAborted();
     }
     const needed = { live: this.#table.liveAt(index), through: Math.min(index, this.#table.through) };
-    await this.#putDataBlobs(needed.live);
+    const lost = await this.#putDataBlobs(needed.live);
+    const awaited = lost.find((id) => mayLack?.has(id) !== true);
+    if (awaited !== undefined)
+      throw new ScriptoriumError('RANGE_GONE', `the snapshot needs data blob ${awaited}, which the scribes have lost`);
+    if (lost.length > 0) this.#parts.lost(lost);
     return needed;
+  }
+
+  /** Resolves with the ids of the data blobs that the present state needs. */
+  async liveNow(): Promise<ReadonlySet<number>> {
+    const { worker } = this.#parts;
+    return new Set((await worker.liveDataBlobs(worker.commitIndex()))?.live);
   }
 
   /** Frees memory for dead data blobs. Call it when the archive has a snapshot at `index` and the log before it. */
@@ -125,23 +146,38 @@ export class Prerequisites {
     return learning;
   }
 
-  /** Uploads the data blobs that the archive lacks. Settles only after all uploads end, so retries do not pile up. */
-  async #putDataBlobs(ids: readonly number[]): Promise<void> {
+  /**
+   * Uploads the data blobs that the archive lacks, and resolves with the ids of those that the scribes have lost.
+   * Settles only after all uploads end, so retries do not pile up.
+   */
+  async #putDataBlobs(ids: readonly number[]): Promise<readonly number[]> {
     const { worker, archive, scribes, signal } = this.#parts;
     // Skip cold data blobs: the archive already has a verified copy of each. If such a copy has been lost since, the
     // archive's scrubber must repair it. That loss must not hold up the archiving of the log.
     const { coldThrough = 0 } = worker.configuration();
     const wanted = ids.filter((id) => id > coldThrough && !this.#dataBlobs.has(id));
-    if (wanted.length === 0) return;
+    if (wanted.length === 0) return [];
     const left = wanted.values();
     const read = await scribes.dataBlobReader();
     const uploadRest = async (): Promise<void> => {
       for (const id of left) {
-        await archive.putDataBlob(id, await read(id), signal);
+        const parts = await read(id).catch((error: unknown) => this.#nullIfLost(id, error));
+        if (parts === null) continue;
+        await archive.putDataBlob(id, parts, signal);
         this.#dataBlobs.add(id);
       }
     };
     await allEnded(Array.from({ length: DATA_BLOBS_AT_ONCE }, uploadRest));
+    return wanted.filter((id) => !this.#dataBlobs.has(id));
+  }
+
+  /**
+   * Resolves with null if `error` shows that the data blob is lost, and otherwise rejects with `error`. A data blob
+   * that is absent but dead is not lost. The scribes have deleted it, and the archive can resume at a newer snapshot.
+   */
+  async #nullIfLost(id: number, error: unknown): Promise<null> {
+    if (isCorrupt(error) || (isGone(error) && (await this.liveNow()).has(id))) return null;
+    throw error;
   }
 
   /** Uploads a bundle. If the scribes have lost it, only warns: a worker can be started with that code instead. */

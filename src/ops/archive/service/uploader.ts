@@ -10,6 +10,9 @@
  * The work is divided into runs. A run starts at the current end of the archive, and ends in one of two cases:
  * - The store has lost objects. The next run finds the end of what is left, and uploads the rest again.
  * - The scribes have dropped data that is not archived yet. The next run starts at a newer snapshot, leaving a gap.
+ *
+ * A lost data blob does not stop the archive. The log is archived without it. Snapshots wait for it, except for a
+ * snapshot that the archive needs in order to resume after a gap.
  */
 
 import { NOTABLE_MILLIS } from '../../../base/alarms/kinds.ts';
@@ -36,6 +39,11 @@ import { WRITER_LOCK_MILLIS, WriterLock } from './writer-lock.ts';
 const POLL_MILLIS = 1000;
 /** To resume after a gap, the uploader may request a snapshot. That is costly, so it does so at most this often. */
 const ORDER_MILLIS = 30_000;
+/**
+ * How long the uploader tries to resume at a snapshot with all its data blobs, before it leaves out the lost ones. The
+ * archive keeps such a flaw until retention deletes the snapshot, so a loss that is mended at once should leave none.
+ */
+const WHOLE_START_MILLIS = 30_000;
 /** Retention deletes old objects hourly. The first time comes sooner, because a leader may not last for an hour. */
 const PRUNE_MILLIS = { first: 60_000, next: 3_600_000 };
 /**
@@ -90,6 +98,8 @@ export class Uploader {
   #gaps: readonly Gap[] = [];
   #hasLostObjects = false;
   #orderAt = 0;
+  /** When the uploader first tried to resume at a snapshot; null if it has resumed since. */
+  #resumingSince: number | null = null;
   /** Timestamp of the last archived entry. */
   #lastMillis = 0;
   /** Time of the last archived or requested snapshot. If there is none, the time of the archive's first entries. */
@@ -235,7 +245,10 @@ export class Uploader {
 
   #newRun(archive: Archive, { dataBlobs, keys }: End, start: Index, signal: AbortSignal): Run {
     const since = (): Index => Math.max(start, this.#index ?? 0);
-    const parts = { worker: this.#worker, archive, scribes: this.#scribes, signal, since };
+    // Let the scrubber find the loss now. It raises the alarm, and uploads a data blob that comes back.
+    const lost = (ids: readonly number[]): void =>
+      void this.#maintenance?.demandDataBlobs(ids, since()).catch(() => {});
+    const parts = { worker: this.#worker, archive, scribes: this.#scribes, signal, since, lost };
     return { archive, signal, prerequisites: new Prerequisites(parts, dataBlobs), canaries: new CanaryObjects(keys) };
   }
 
@@ -244,12 +257,15 @@ export class Uploader {
    * scribes have deleted data blobs that it needs.
    */
   async #beginAtSnapshot(archive: Archive, end: End, signal: AbortSignal): Promise<[Run, EntryId]> {
+    this.#resumingSince ??= systemClock.now();
+    const acceptsLoss = systemClock.now() - this.#resumingSince >= WHOLE_START_MILLIS;
     const beginAt = async (snapshot: Snapshot | undefined): Promise<[Run, EntryId]> => {
       if (snapshot === undefined || snapshot.id.index <= end.id.index)
         throw new ScriptoriumError('RANGE_GONE', `there is no snapshot after entry ${end.id.index} to resume from`);
       const run = this.#newRun(archive, end, snapshot.id.index, signal);
       this.#oldestMillis = Math.min(this.#oldestMillis ?? snapshot.timestampMillis, snapshot.timestampMillis);
-      await this.#putSnapshot(run, snapshot);
+      // Only a data blob that is still live may be left out. If a dead one is lost, a newer snapshot does without it.
+      await this.#putSnapshot(run, snapshot, acceptsLoss ? await run.prerequisites.liveNow() : undefined);
       this.#noteGap(end.id.index, snapshot);
       this.#advance(snapshot.id.index, snapshot.timestampMillis);
       return [run, snapshot.id];
@@ -329,6 +345,7 @@ export class Uploader {
     const isCaughtUp = index >= this.#worker.commitIndex();
     this.#oldestMillis = isCaughtUp ? null : first?.firstIndex === index + 1 ? first.timestampMillis : millis;
     this.#index = index;
+    this.#resumingSince = null;
     this.#lastMillis = millis;
     this.#snapshotMillis ??= millis;
     this.#tail.release(index);
@@ -416,9 +433,12 @@ export class Uploader {
     await this.#worker.takeSnapshot();
   }
 
-  async #putSnapshot({ archive, prerequisites, canaries, signal }: Run, snapshot: Snapshot): Promise<void> {
-    const dataBlobs = await prerequisites.ofSnapshot(snapshot);
-    await this.#maintenance?.demandDataBlobs(dataBlobs.live, snapshot.id.index);
+  /** Uploads a snapshot. Rejects with RANGE_GONE if it needs a lost data blob whose id is not in `mayLack`. */
+  async #putSnapshot(run: Run, snapshot: Snapshot, mayLack?: ReadonlySet<number>): Promise<void> {
+    const { archive, prerequisites, canaries, signal } = run;
+    const dataBlobs = await prerequisites.ofSnapshot(snapshot, mayLack);
+    const demanded = dataBlobs.live.filter((id) => mayLack?.has(id) !== true);
+    await this.#maintenance?.demandDataBlobs(demanded, snapshot.id.index);
     await this.#maintenance?.examineCode(snapshot);
     const name = await archive.putSnapshot({ snapshot, dataBlobs }, this.#scribes.blocks(snapshot, signal), signal);
     canaries.putSnapshot(snapshotKey(name), name.index >= (this.#index ?? 0));
