@@ -32,14 +32,14 @@ import {
 import { withSignature } from '../../../node/machine/programs/stored-bundle.ts';
 import { freeBytes } from '../../../storage/device.ts';
 import { encodeConfigurationBatch, encodeSkipBatch, STUB_BYTES } from '../../../wire/batch/batch.ts';
-import { piecesOf } from '../../../wire/blob.ts';
+import { piecesOf, sizeOf } from '../../../wire/blob.ts';
 import { deadBy } from '../../../wire/data-blob.ts';
 import type { Archive } from '../../archive/archive.ts';
 import type { SnapshotDataBlobs } from '../../archive/format/contents.ts';
-import type { SnapshotName } from '../../archive/format/names.ts';
+import type { SegmentName, SnapshotName } from '../../archive/format/names.ts';
 import { firstOf } from '../../archive/lister.ts';
 import type { Until } from '../../archive/plan/restore.ts';
-import { coverAfter, endOf, type Generation, type Point } from '../../archive/plan/spans.ts';
+import { endOf, type Generation, type Point } from '../../archive/plan/spans.ts';
 import { checkedBundle, hasBundle, isFault, orFault, readAhead } from '../../archive/reading.ts';
 import {
   type ClusterFile,
@@ -134,33 +134,49 @@ interface Parts {
 }
 
 /**
+ * How far `lateSkips` reads beyond a snapshot: until either limit is reached. The bytes are twice what a worker holds
+ * of entries that it has not applied.
+ */
+const SKIP_SEARCH = { segments: 1000, bytes: 128 * 1024 * 1024 };
+
+/**
  * Returns the indexes of the poison entries that lie at or before `index`, but whose skip entries lie after `index`.
  *
  * `scriptorium skip` appends a skip entry, which tells workers to ignore an earlier poison entry. If the restored log
  * had the poison entry without its skip entry, the new state machines would crash again.
  *
- * The search can end at the next snapshot, because the worker that made it must have skipped all earlier poison
- * entries. Unreadable archive segments are ignored. If one of them holds a skip entry, the new cluster stops before the
- * poison entry, and the operator must run `scriptorium skip` again.
+ * No entry can be skipped once a snapshot covers it. So the skip entries were logged before the next snapshot was made.
+ * But they may lie after that snapshot's index, because a worker obeys a skip entry before it has applied the entries
+ * in between. For example, the worker may be stuck at a second poison entry. So the search goes on for
+ * SKIP_SEARCH beyond the snapshot, also across holes.
+ *
+ * Unreadable archive segments are ignored. If a skip entry is missed, the new cluster stops before the poison entry,
+ * and the operator must run `scriptorium skip` again.
  */
 async function lateSkips(
   archive: Archive,
-  { segments, snapshots }: Generation,
+  { snapshots }: Generation,
   index: Index,
   progress: (share: number) => void,
   signal?: AbortSignal,
 ): Promise<Index[]> {
   const end = snapshots.find((name) => name.index >= index)?.index ?? Number.POSITIVE_INFINITY;
-  // The `+ 1` includes the archive segment just after the snapshot. A skip entry can lie in that segment, because
-  // workers can obey a skip entry before they reach it in the log.
-  const names = coverAfter(segments, index).filter(({ firstIndex }) => firstIndex <= end + 1);
+  const names: SegmentName[] = [];
+  let segmentsBeyond = 0;
+  for await (const name of archive.lister(signal).segments(index + 1)) {
+    if (name.lastIndex > end && ++segmentsBeyond > SKIP_SEARCH.segments) break;
+    names.push(name);
+  }
   const skipped = new Set<Index>();
   let done = 0;
-  for await (const [, segment] of readAhead(names, (name) => orFault(archive.getSegment(name, signal)))) {
+  let bytesBeyond = 0;
+  for await (const [name, segment] of readAhead(names, (each) => orFault(archive.getSegment(each, signal)))) {
     progress(++done / names.length);
     if (isScriptoriumError(segment)) continue;
     for (const batch of segment.batches)
       if (batch.skipped !== undefined && batch.skipped <= index && batch.firstIndex > index) skipped.add(batch.skipped);
+    if (name.lastIndex > end) bytesBeyond += sizeOf(segment.batches.map(({ bytes }) => bytes));
+    if (bytesBeyond >= SKIP_SEARCH.bytes) break;
   }
   return [...skipped];
 }

@@ -112,6 +112,16 @@ test('a restore', async (context) => {
     assert.deepEqual(named, [{ scribes: cluster.scribes }, { scribes: cluster.scribes, wasRestored: true }]);
   });
 
+  for (const [where, distance] of [
+    ['several segments after the next snapshot', 1],
+    ['after a hole', 5],
+  ] as const)
+    await context.test(`obeys a skip entry that lies ${where}`, async () => {
+      const other = copy();
+      await other.putSegment({ batches: [encodeSkipBatch({ ...last, firstIndex: f + distance }, b)], dataBlobs: [] });
+      assert.deepEqual((await restore(other, { until: { index: b + 2 } })).cluster.restored?.skipped, [b]);
+    });
+
   await context.test("can query the restored state with the archive's own code", async () => {
     const restored = await restore(archive, { until: { index: b + 1 } });
     const state = await withRestoredState(archive, restored, NAMED_LOGS, (read) => read(Uint8Array.of(1)));
