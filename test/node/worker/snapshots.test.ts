@@ -1,7 +1,8 @@
 /** Tests, on a real cluster, that a snapshot counts only once it is verified, and that a worker can always take one. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { listSnapshots, markVerified, storeSnapshot } from '../../../src/net/rpc/snapshots.ts';
+import { listSnapshots, markVerified, requestSnapshot, storeSnapshot } from '../../../src/net/rpc/snapshots.ts';
+import { connectTo } from '../../../src/net/rpc/status-queries.ts';
 import { takeSnapshot } from '../../../src/ops/operator/control/snapshots.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import type { SeatsOptions } from '../machine/machines/seats.ts';
@@ -35,6 +36,19 @@ test('a learner verifies its snapshot with the queries that only the leader was 
   await until('the follower to serve', () => (follower.whyNotReady() === null ? true : undefined));
   await assert.rejects(takeSnapshot(contacts), { code: 'SNAPSHOT_REFUSED', message: /answers a query of 2 bytes/ });
   assert.equal(follower.status().snapshots.failures, 1);
+});
+
+test('a snapshot that several callers share is verified with the queries of all of them', async (context) => {
+  const { contacts, startWorker } = await seatCluster(context);
+  const worker = await startWorker({ flaw: 'forgets', shows: 'queries' });
+  await sell(worker, '1A');
+  const link = await connectTo(worker.address, contacts);
+  context.after(() => link.close());
+  // The first request keeps the worker busy, so that the third request joins the second.
+  const queries = [Buffer.from('1A')];
+  const requests = [queries, [], queries].map((each) => requestSnapshot(link, each));
+  await Promise.allSettled(requests);
+  await assert.rejects(requests[2]!, { code: 'SNAPSHOT_REFUSED', message: /answers a query of 2 bytes/ });
 });
 
 test('a snapshot has every acknowledged write, even if it was ordered during another snapshot', async (context) => {

@@ -51,9 +51,10 @@ export class Snapshots {
   #urgent = 0;
   /**
    * The queued attempt that has not begun yet, if any. New callers share it. They cannot share an attempt that is
-   * already running, because that snapshot might not include their writes.
+   * already running, because that snapshot might not include their writes. `queries` collects the queries of all
+   * callers, so that no caller gets a snapshot that was verified without its queries.
    */
-  #next: Promise<Snapshot> | null = null;
+  #next: { readonly snapshot: Promise<Snapshot>; readonly queries: (readonly Uint8Array[])[] } | null = null;
   /**
    * The last error, the number of consecutive failures, and the log index that the failed snapshot should have covered.
    * Null after a success.
@@ -203,16 +204,19 @@ export class Snapshots {
 
   #takeNext(queries: readonly Uint8Array[]): Promise<Snapshot> {
     const worker = this.#worker;
-    this.#next ??= this.#inTurn(() => {
+    const attempt = (): Promise<Snapshot> => {
       assert(this.#next !== null, 'a shared attempt stays available until it begins');
+      const all = this.#next.queries.flat();
       this.#next = null;
       return this.#counted((storage) =>
         worker.host.copy === null
-          ? new SnapshotAttempt(this.#copies(), storage, queries).run()
+          ? new SnapshotAttempt(this.#copies(), storage, all).run()
           : takeEngineSnapshot(worker, worker.host.copy, storage),
       );
-    });
-    return this.#next;
+    };
+    this.#next ??= { snapshot: this.#inTurn(attempt), queries: [] };
+    this.#next.queries.push(queries);
+    return this.#next.snapshot;
   }
 
   /** Makes one attempt, and counts it if it fails. */
