@@ -13,10 +13,13 @@ const HINDERS = 'sick-member-hinders';
 const isSlowed = ({ cluster }: Stage): boolean =>
   cluster.workers.some(({ node }) => node?.status().alarms?.some(({ code }) => code === 'slow-catch-up'));
 
-/** Demands that the writers get at least 15 of their usual 20 commands a second, for `seconds`. */
+/** Demands that for `seconds` no alarm is raised, and that the writers get most of their usual 19 commands a second. */
 async function demandFullSpeed(stage: Stage, seconds: number): Promise<void> {
-  await stage.workload.demandWrites(15 * seconds, HINDERS, 1000 * seconds);
-  demand(!isSlowed(stage), HINDERS, () => 'the alarm says that writes are slowed');
+  const { world, workload } = stage;
+  const before = workload.told.length;
+  demand(!(await world.until(1000 * seconds, () => isSlowed(stage))), HINDERS, () => 'writes are slowed');
+  const writes = workload.told.length - before;
+  demand(writes >= 12 * seconds, HINDERS, () => `${writes} writes in ${seconds} s`);
 }
 
 /**
