@@ -190,7 +190,7 @@ test('R16: a fetch that makes progress keeps its donor when the leader names ano
 });
 
 test('R4: a scribe interrupts a long fetch to answer a vote request', () => {
-  const copy = new Copy({ ...LAN, fsyncMillis: 10 }, 512);
+  const copy = new Copy({ ...LAN, fsyncMillis: 100 }, 512);
   const vote = { kind: 'vote', term: 3, incarnation: 'w1', tail: at(copy.end, 2) } as const;
   copy.schedule.at(TIMEOUT_MILLIS + 100, () => copy.receive('worker:w1', vote));
   copy.run();
