@@ -60,6 +60,8 @@ interface Recovered {
 }
 
 export class ScribeLog implements HostedLog {
+  /** True once a leader has sent an append, even an empty one. A leader sends appends only to its members. */
+  hasFollowed = false;
   readonly #host: LogHost;
   readonly #access: Access;
   readonly #timing: ScribeOptions;
@@ -325,6 +327,7 @@ export class ScribeLog implements HostedLog {
   #receive(from: PeerKey, message: Message): void {
     this.#driver.step({ kind: 'message', from, message });
     this.#leaderWatch.observe(this.#driver.core);
+    this.hasFollowed ||= message.kind === 'append';
     this.#blobs.logChanged();
     if (message.kind === 'read') this.#holds.reads(from, message.prev.index);
     // If the entries that this scribe needs were dropped, or its configuration is unreadable, the log alone cannot

@@ -96,6 +96,14 @@ export class ScribeNode {
     };
   }
 
+  /**
+   * True if a leader has treated this scribe as a member at some time since the scribe started.
+   * @internal
+   */
+  get hasFollowed(): boolean {
+    return this.#log.hasFollowed;
+  }
+
   /** What `scriptorium status --json` shows of this scribe. */
   status(): ScribeStatus {
     return this.#log.status();

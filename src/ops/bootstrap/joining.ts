@@ -48,7 +48,6 @@ export interface JoiningOptions {
 /** Looks after the membership of one running scribe. */
 export class Joining {
   readonly #options: JoiningOptions;
-  readonly #tailAtStart: number;
   /** True if this disk is known never to have voted, so that it may be admitted as it is. */
   #isNewcomer: boolean;
   /** True if, since its removal, the scribe has been told that no other node lists it. */
@@ -60,8 +59,7 @@ export class Joining {
 
   constructor(options: JoiningOptions) {
     this.#options = options;
-    this.#tailAtStart = options.scribe.status().tail.index;
-    this.#isNewcomer = this.#tailAtStart === 0;
+    this.#isNewcomer = options.scribe.status().tail.index === 0;
   }
 
   /**
@@ -128,7 +126,7 @@ export class Joining {
     if (answer.term < status.tail.term || answer.commitIndex < status.commitIndex)
       throw new Error('the leader that has answered is behind this scribe');
     this.#wasUnlisted ||= answer.isListed === false;
-    const why = whyStaysOut(answer, this.#wasUnlisted || status.tail.index === this.#tailAtStart);
+    const why = whyStaysOut(answer, this.#wasUnlisted || !scribe.hasFollowed);
     if (why !== null) return `${REMOVED}, ${why}`;
     // A blank scribe without peers would form a second cluster.
     if ((status.peers?.length ?? 0) < 2) return `${REMOVED}, and joins again once it is started with its peers`;

@@ -31,9 +31,9 @@ class Site {
   }
 
   /** Makes a few writes. The cluster is idle in between, which keeps the long waits cheap. */
-  async write(): Promise<void> {
+  async write(count = 5): Promise<void> {
     this.workload.write();
-    await this.workload.demandWrites(5, PROGRESS);
+    await this.workload.demandWrites(count, PROGRESS);
     await this.workload.rest();
   }
 
@@ -149,7 +149,7 @@ export async function abandonedNewcomers(world: World): Promise<void> {
   await site.workload.check();
 }
 
-/** A node is removed by a command, and later by shorter lists. Each time, it comes back as a new member. */
+/** A node is removed by commands and by shorter lists. Each time, it comes back as a new member. */
 export async function returningNode(world: World): Promise<void> {
   const site = new Site(world);
   const { cluster } = site;
@@ -195,5 +195,13 @@ export async function returningNode(world: World): Promise<void> {
   await site.demandReason(c, /no other node lists it/);
   await relist(nodes);
   await demandReturn(third.storageUuid);
+
+  // The node is removed while it is down. Its log does not show the removal, and is far behind when it comes back.
+  const fourth = statusOfC();
+  cluster.kill(c);
+  site.request(a, { kind: 'remove', scribeId: fourth.scribeId });
+  await site.write(150);
+  for (const node of nodes) site.restart(node, nodes);
+  await demandReturn(fourth.storageUuid);
   await site.workload.check();
 }

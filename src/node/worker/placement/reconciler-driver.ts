@@ -11,7 +11,7 @@
  */
 
 import { FAILING_JOB, OPEN_CHANGE } from '../../../base/alarms/kinds.ts';
-import { systemClock } from '../../../base/clock.ts';
+import { pause, systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { WorkerEffects, WorkerEvent } from '../../../core/effects.ts';
 import { MAX_SCRIBES } from '../../../core/limits.ts';
@@ -37,6 +37,8 @@ import type { RunningWorker } from '../running-worker.ts';
 const PAUSE_MILLIS = { busy: 1000, quiet: 4000, zones: 10_000 };
 /** A newcomer repeats its request about once a second. It is forgotten after this time without a request. */
 const NEWCOMER_MILLIS = 5000;
+/** How long the answer to a newcomer's first request waits for the newcomer's status. */
+const FIRST_ANSWER_MILLIS = 1000;
 /** The most addresses that are taken from one list, and the most newcomers that are remembered. */
 const MAX_ADDRESSES = 2 * MAX_SCRIBES;
 /** The alarm `open-change` is raised when the reconciler has not been at rest for this long. */
@@ -126,6 +128,9 @@ export class ReconcilerDriver implements DriverObserver {
     const { driver } = this.#worker;
     const { term } = driver.core;
     if (!this.#leads) throw driver.notLeader();
+    // A poll does not wait for an address that was silent at the poll before, as a newcomer's listed address often was.
+    if (isNewcomer && !this.#newcomers.has(member.storageUuid))
+      await Promise.race([this.#worker.peers.watchStatus([member.address]).poll(), pause(FIRST_ANSWER_MILLIS)]);
     if (isNewcomer && (this.#newcomers.size < MAX_ADDRESSES || this.#newcomers.has(member.storageUuid)))
       this.#newcomers.set(member.storageUuid, { member, askedAt: systemClock.now() });
     await this.#poll(true);
