@@ -109,13 +109,14 @@ export const kindsBetween = (sender: Sender, receiver: PeerRole): ReadonlySet<Me
 /**
  * Returns a FORBIDDEN reply if the caller's certificate does not allow the request; otherwise null.
  * @param isOutside - Whether the caller is a scribe that is no member. Such a scribe may ask only for the status, from
- * which it learns the cluster that it is to join.
+ * which it learns the cluster that it is to join, and for its own admission.
  */
 export function whyForbidden(certified: CertifiedName | null, call: ClientRequest, isOutside = false): Failure | null {
   const { kind, request } = call;
   // A numeric blob id names a data blob, which fewer roles may read than a snapshot or a bundle.
   const roles = kind === 'readBlob' && typeof call.id === 'number' ? KEEPERS : REQUESTS[kind];
-  if (certified === null || (isOutside ? kind === 'status' : roles.includes(certified.role))) return null;
+  const isForJoining = kind === 'status' || (kind === 'askToJoin' && call.member.scribeId === certified?.id);
+  if (certified === null || (isOutside ? isForJoining : roles.includes(certified.role))) return null;
   const message = isOutside
     ? notMember(certified)
     : `the certificate of ${certified.role} ${certified.id} does not allow ${kind}`;

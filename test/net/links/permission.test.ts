@@ -100,3 +100,12 @@ test('N09: a removed scribe loses its link and cannot reconnect', async () => {
   await stays.until(() => stays.logged.some((line) => line.includes('node-a2 is not a member')));
   assert.equal(stays.count('up'), 1);
 });
+
+test('N09: a scribe that is no member may ask for its own admission, but not for that of another scribe', () => {
+  const certified = { clusterId: '0'.repeat(32), role: 'scribe', id: 'd' } as const;
+  const codeFor = (scribeId: string) => {
+    const member = { scribeId, storageUuid: '1'.repeat(32), address: 'd:1' };
+    return whyForbidden(certified, { kind: 'askToJoin', request: 1, member, isNewcomer: true }, true)?.code;
+  };
+  assert.deepEqual([codeFor('d'), codeFor('e')], [undefined, 'FORBIDDEN']);
+});

@@ -199,7 +199,9 @@ export async function returningNode(world: World): Promise<void> {
   // The node is removed while it is down. Its log does not show the removal, and is far behind when it comes back.
   const fourth = statusOfC();
   cluster.kill(c);
+  await site.write();
   site.request(a, { kind: 'remove', scribeId: fourth.scribeId });
+  await site.demandThat(PROGRESS, `${c.name} is removed`, () => site.configurationOf(a).scribes.length === 2);
   await site.write(150);
   for (const node of nodes) site.restart(node, nodes);
   await demandReturn(fourth.storageUuid);
