@@ -466,6 +466,7 @@ export class Servers {
     const failure = "the scribe cannot compare its list of peers with the cluster's members";
     this.#scribeWatches.push(periodicJob(scribe.metrics.alarms, failure, CHECK_MILLIS, compare));
     const replacedHosts = new ReplacedHosts({
+      peerCount: this.#plan.peerCount,
       peering,
       scribe,
       own: { ...own, storageUuid },

@@ -41,6 +41,8 @@ export interface RolloutFacts {
   readonly configuredAddress: string | undefined;
   /** The addresses that this node lists, its own address included. */
   readonly listed: readonly string[];
+  /** The expected number of nodes, if the list comes from a DNS name. */
+  readonly peerCount?: number | undefined;
   /** The other voters that still count, even if a change that removes them has begun. */
   readonly otherVoters: readonly Voter[];
   /** The lists of this node and of the servers that have answered; null if the servers have not been asked yet. */
@@ -60,7 +62,7 @@ export function whyHeldBack(facts: RolloutFacts): string | null {
   const taken = [facts.configuredAddress, ...addressesOf(otherVoters.filter(({ isAlive }) => isAlive))];
   const isDisplaced = ({ address, isAlive }: Voter): boolean => !isAlive && taken.includes(address);
   const unlisted = otherVoters.filter((voter) => !listed.includes(voter.address) || isDisplaced(voter));
-  if (unlisted[0] === undefined) return null;
+  if (unlisted[0] === undefined) return whySurplusIsDown(facts);
   const stillCounts = ({ address }: ScribeMember): string =>
     `the scribe at ${address} is not among this node's peers, but it still counts as a voter`;
   if (facts.lists === null && !hasServed) return stillCounts(unlisted[0]);
@@ -91,6 +93,17 @@ export function whyHeldBack(facts: RolloutFacts): string | null {
   return `${stillCounts(removable[0]!)} until the leader has removed it`;
 }
 
+/**
+ * A DNS name has a further address during a rollout, and keeps the old host's address for a while after that host has
+ * stopped. The old host then looks like an ordinary outage, except that there are more voters than expected.
+ */
+function whySurplusIsDown({ peerCount, otherVoters, leads, hasServed }: RolloutFacts): string | null {
+  const dead = otherVoters.find(({ isAlive }) => !isAlive);
+  if (peerCount === undefined || otherVoters.length < peerCount || dead === undefined || (leads && hasServed))
+    return null;
+  return `there are more voters than the ${peerCount} expected, and the scribe at ${dead.address} does not answer`;
+}
+
 const listIn = (address: string, status: ScribeStatus | WorkerStatus): ListOfPeers => ({
   address: hostAndPort(address),
   peers: status.peers,
@@ -103,6 +116,7 @@ interface ReplacedHostsOptions {
   readonly own: Pick<ScribeMember, 'address' | 'storageUuid'>;
   /** Returns the addresses that this node lists now, its own address included; undefined if it has no complete list. */
   listed(): readonly string[] | undefined;
+  readonly peerCount: number | undefined;
 }
 
 /** Collects the facts for `whyHeldBack` in a running node. */
@@ -137,7 +151,7 @@ export class ReplacedHosts {
 
   /** Returns the result of `whyHeldBack`. Call this only if nothing else keeps the node from being ready. */
   whyNotReady(worker: WorkerNode | null): string | null {
-    const { scribe, own } = this.#options;
+    const { scribe, own, peerCount } = this.#options;
     // The worker's links show that a scribe has died sooner than the next poll does.
     const view = worker?.summary.clusterView;
     const isAlive = (uuid: StorageUuid): boolean =>
@@ -152,6 +166,7 @@ export class ReplacedHosts {
       ownAddress: own.address,
       configuredAddress: settledVoters.find(({ storageUuid }) => storageUuid === own.storageUuid)?.address,
       listed,
+      peerCount,
       otherVoters,
       lists: this.#lists,
       hasServed: this.#hasServed,

@@ -13,10 +13,14 @@ export type HostNumber = number;
 /** What the number in a host's address grows by when it moves. */
 const DISTANCE = 30;
 
+/** A name with the addresses of several hosts (see `setGroup`). */
+export const GROUP_NAME = 'nodes.example';
+
 export class Network {
   readonly naming: Naming;
   /** Maps the number by which commands name a host to the number in its current address. */
   readonly #places = new Map<HostNumber, HostNumber>();
+  #group: readonly HostNumber[] = [];
 
   constructor(naming: Naming) {
     this.naming = naming;
@@ -52,6 +56,12 @@ export class Network {
     this.#settle(host, to);
   }
 
+  /** Makes `GROUP_NAME` resolve to the addresses of these hosts, on every host. */
+  setGroup(hosts: readonly HostNumber[]): void {
+    this.#group = hosts;
+    this.#writeNames();
+  }
+
   /** Puts the hosts of this network in place of each `10.0.0.N` in a text. */
   translate(text: string): string {
     return text.replace(/\b10\.0\.0\.(\d+)(:?)/g, (_all, number: string, colon: string) => {
@@ -72,12 +82,17 @@ export class Network {
       `ip -n vm${host} addr add 10.0.0.${place}/24 dev eth0; ip -n vm${host} addr add fd00::${place}/64 dev eth0 nodad`,
     );
     this.#places.set(host, place);
+    this.#writeNames();
+  }
+
+  #writeNames(): void {
+    const group = this.#group.map((host) => `10.0.0.${host} ${GROUP_NAME}\n`);
     for (const known of this.#places.keys()) {
       // As on Debian, a host's own name resolves to 127.0.1.1.
       const lines = [...this.#places].map(
         ([number, at]) => `${number === known ? '127.0.1.1' : `10.0.0.${at}`} host${number}.example\n`,
       );
-      writeFileSync(`/etc/netns/vm${known}/hosts`, lines.join(''));
+      writeFileSync(`/etc/netns/vm${known}/hosts`, [...lines, ...group].join(''));
     }
   }
 }

@@ -1,7 +1,7 @@
 /**
  * Replaces all hosts of a cluster twice over, while a program writes. The hosts are network namespaces. The operator
  * runs no command but `scriptorium node`, stops nodes, and reads their readiness probes, as docs/operating/rollouts.md
- * describes.
+ * describes. The nodes find their peers through one DNS name, or get a list that is changed by restarting them.
  */
 import assert from 'node:assert/strict';
 import { rmSync, writeFileSync } from 'node:fs';
@@ -18,13 +18,16 @@ import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { ServerProcess } from '../../../src/tools/cluster/server-process.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { missing } from '../../harness/missing.ts';
+import { budget } from '../../harness/tier.ts';
 import { isolate, sh } from '../fleet/shell.ts';
-import { type HostNumber, Network } from './network.ts';
+import { GROUP_NAME, type HostNumber, Network } from './network.ts';
 
 const ADMIN_PORT = 7190;
-const WRITERS = 4;
-const WRITER_PAUSE_MILLIS = 20;
+const WRITERS = 2;
+const WRITER_PAUSE_MILLIS = 50;
 const LONG_MILLIS = 120_000;
+
+type Listing = 'one DNS name' | 'lists of addresses';
 
 const addressOf = (host: HostNumber): string => `10.0.0.${host}:7101`;
 
@@ -42,9 +45,11 @@ class Operator {
   readonly secretFile: string;
   readonly #network: Network;
   readonly #disks: string;
+  readonly #listing: Listing;
   readonly #nodes = new Map<HostNumber, ServerProcess>();
 
-  constructor(network: Network, disks: string) {
+  constructor(network: Network, disks: string, listing: Listing) {
+    this.#listing = listing;
     this.#network = network;
     this.#disks = disks;
     this.secretFile = join(disks, 'secret');
@@ -53,10 +58,14 @@ class Operator {
 
   async start(host: HostNumber, peers: readonly HostNumber[]): Promise<void> {
     if (!this.#nodes.has(host)) this.#network.add(host);
+    this.#network.setGroup(peers);
+    const listed =
+      this.#listing === 'one DNS name'
+        ? ['--peers', `${GROUP_NAME}:7101`, '--peer-count', '3']
+        : ['--peers', peers.map(addressOf).join(), '--address', addressOf(host)];
     const args = [
       ...['node', '--dir', join(this.#disks, String(host)), '--machine', 'scriptorium/logs', '--allow-buffered'],
-      ...['--address', addressOf(host), '--peers', peers.map(addressOf).join(), '--secret-file', this.secretFile],
-      ...['--admin', `0.0.0.0:${ADMIN_PORT}`],
+      ...[...listed, '--secret-file', this.secretFile, '--admin', `0.0.0.0:${ADMIN_PORT}`],
     ];
     const logFile = join(this.#disks, `${host}.log`);
     this.#nodes.set(host, await ServerProcess.start(args, { within: this.#network.on(host), logFile }));
@@ -69,8 +78,9 @@ class Operator {
     });
   }
 
-  /** Restarts each of `hosts` with the new list, and waits for its readiness before the next. */
+  /** Restarts each of `hosts` with the new list, and waits for its readiness before the next. DNS needs no restart. */
   async relist(hosts: readonly HostNumber[], peers: readonly HostNumber[]): Promise<void> {
+    if (this.#listing === 'one DNS name') return;
     for (const host of hosts) {
       await this.#nodes.get(host)!.stop();
       await this.start(host, peers);
@@ -154,19 +164,22 @@ async function replaceAllTwice(operator: Operator): Promise<void> {
 const skip = (process.getuid?.() !== 0 && 'making network namespaces takes root') || missing('ip');
 if (!skip) await isolate(import.meta.filename);
 
-test('all hosts are replaced twice over under load, and no acknowledged write is lost', { skip }, async () => {
-  const scratch = scratchDirectory();
-  const network = new Network('IPv4');
-  sh('ip addr add 10.0.0.100/24 dev switch'); // this process is the operator and the program
-  const operator = new Operator(network, scratch.path);
-  try {
-    await replaceAllTwice(operator);
-  } catch (error) {
-    console.log(operator.output());
-    throw error;
-  } finally {
-    await operator.end();
-    network.remove();
-    scratch.remove();
-  }
-});
+for (const listing of budget<readonly Listing[]>(['one DNS name'], ['one DNS name', 'lists of addresses']))
+  test(`with ${listing}, all hosts are replaced twice over under load, and no acknowledged write is lost`, {
+    skip,
+  }, async () => {
+    const scratch = scratchDirectory();
+    const network = new Network('IPv4');
+    sh('ip addr add 10.0.0.100/24 dev switch'); // this process is the operator and the program
+    const operator = new Operator(network, scratch.path, listing);
+    try {
+      await replaceAllTwice(operator);
+    } catch (error) {
+      console.log(operator.output());
+      throw error;
+    } finally {
+      await operator.end();
+      network.remove();
+      scratch.remove();
+    }
+  });

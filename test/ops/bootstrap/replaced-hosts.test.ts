@@ -11,6 +11,7 @@ interface Situation {
   readonly lists: Readonly<Record<string, string | null>>;
   /** The voters that the nodes have taken off their lists. */
   readonly delisted?: string;
+  readonly peerCount?: number;
   readonly hasAsked?: boolean;
   readonly hasServed?: boolean;
   readonly leads?: boolean;
@@ -20,6 +21,7 @@ function whyIn({
   own,
   voters,
   lists,
+  peerCount,
   delisted = '',
   hasAsked = true,
   hasServed = false,
@@ -33,6 +35,7 @@ function whyIn({
   return whyHeldBack({
     ownAddress: own,
     configuredAddress: own,
+    peerCount,
     listed: [...lists[own]!],
     otherVoters: [...voters.replace(own, '')].map((address) => ({
       scribeId: address,
@@ -53,6 +56,12 @@ const SUCCESSOR = { own: 'd', voters: 'abcd', lists: { b: 'abc', c: 'bcd', d: 'b
 
 const READY: Readonly<Record<string, Situation>> = {
   'while a voter that it lists is down': { own: 'b', voters: 'abc', lists: { b: 'abc', c: 'abc' } },
+  'while one of the expected nodes of a DNS name is down': {
+    own: 'b',
+    voters: 'abc',
+    lists: { b: 'abc', c: 'abc' },
+    peerCount: 3,
+  },
   'while a voter runs that no node has ever listed': { ...LEAVING, delisted: '' },
   'while a voter that is to leave runs, and a listed voter is down': {
     ...LEAVING,
@@ -82,6 +91,10 @@ const NOT_READY: Readonly<Record<string, readonly [Situation, RegExp]>> = {
   'while the cluster has yet to shrink': [{ ...SHRUNK, hasServed: true }, /at a .* until the leader has removed it$/],
   'after its start, even as the leader, while the cluster has yet to shrink': [{ ...SHRUNK, leads: true }, /at a /],
   'while a running voter that the nodes have taken off their lists still counts': [LEAVING, /at a .* has removed it$/],
+  'while a DNS name still has the address of a replaced host': [
+    { own: 'b', voters: 'abcd', lists: { b: 'abcd', c: 'abcd', d: 'abcd' }, peerCount: 3 },
+    /more voters than the 3 expected, and the scribe at a /,
+  ],
   'while more voters are gone than new nodes are listed': [
     { own: 'c', voters: 'abcde', lists: { c: 'cdef', d: 'cdef', e: 'cdef' } },
     /until the leader has removed it$/,
