@@ -1,10 +1,14 @@
 /** The requests about the cluster's members that run in the node's thread (see requests.ts). */
 
 import { ScriptoriumError } from '../base/errors.ts';
+import { lazily } from '../base/shortage.ts';
 import { membersOf } from '../core/quorum.ts';
 import type { ScribeMember } from '../core/types.ts';
 import type { Contacts } from '../ops/operator/control/members.ts';
 import type { Servers } from './servers.ts';
+
+const importRemoval = lazily(() => import('../ops/operator/control/remove-member.ts'));
+const importStatus = lazily(() => import('../ops/operator/monitor/cluster-status.ts'));
 
 export interface RemovalInput {
   readonly allowZoneRisk: boolean;
@@ -36,13 +40,13 @@ async function remove(
   input: RemovalInput,
   choose: (members: readonly ScribeMember[]) => ScribeMember | undefined,
 ): Promise<void> {
-  const { removeMember } = await import('../ops/operator/control/remove-member.ts');
+  const { removeMember } = await importRemoval();
   await removeMember(await contactsOf(servers), { ...input, choose });
 }
 
 export const MEMBER_REQUESTS = {
   async failureTolerance({ servers }: Context, _: null): Promise<number> {
-    const { ClusterWatch } = await import('../ops/operator/monitor/cluster-status.ts');
+    const { ClusterWatch } = await importStatus();
     const contacts = await contactsOf(servers);
     return (await new ClusterWatch().poll({ ...contacts, access: contacts })).failureTolerance;
   },
