@@ -82,14 +82,23 @@ export function whyHeldBack(facts: RolloutFacts): string | null {
       return `${stillCounts(voter)}, and does not answer; give the new list to ${[...new Set(outdated)].join(', ')}`;
   }
 
-  // While any voter is down, the leader removes no running voter.
+  // If the cluster shrinks, there is no new node to hold the rollout back. The leader's node goes on serving meanwhile,
+  // provided that another node stays and holds the rollout back.
+  if (facts.leads && hasServed && listed.length > 1) return null;
   const isDelisted = ({ storageUuid }: ScribeMember): boolean =>
     lists.some(({ delisted }) => delisted.includes(storageUuid));
+
+  // If half of the voters or more leave, stopping them too early ends the quorum. So their own lists are no excuse.
+  const isHalved = 2 * listed.length <= otherVoters.length + 1 && unlisted.some(isDelisted);
+  const listers = [...new Set(addressesOf(unlisted.flatMap(listersOf)))];
+  if (isHalved && listers.length > 0 && !listers.some((address) => listed.includes(address)))
+    return `${stillCounts(unlisted[0])}; give the new list to ${listers.join(', ')}`;
+
+  // While any voter is down, the leader removes no running voter.
   const leaving = otherVoters.every(({ isAlive }) => isAlive) ? unlisted.filter(isDelisted) : dead;
   const removable = leaving.filter((voter) => listersOf(voter).length === 0);
   const newcomers = listed.filter((address) => address !== ownAddress && !addressesOf(otherVoters).includes(address));
-  // If the cluster shrinks, there is no new node to hold the rollout back. The leader's node goes on serving meanwhile.
-  if (removable.length <= newcomers.length || (facts.leads && hasServed)) return null;
+  if (removable.length <= newcomers.length) return null;
   return `${stillCounts(removable[0]!)} until the leader has removed it`;
 }
 

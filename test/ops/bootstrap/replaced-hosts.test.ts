@@ -51,6 +51,7 @@ function whyIn({
 
 const SHRUNK = { own: 'b', voters: 'abcd', lists: { b: 'bcd', c: 'bcd', d: 'bcd' } };
 const LEAVING = { ...SHRUNK, lists: { ...SHRUNK.lists, a: 'abcd' }, delisted: 'a' };
+const HALVED = { own: 'a', voters: 'abcd', lists: { a: 'ab', b: 'ab', c: 'abcd', d: 'abcd' }, delisted: 'cd' };
 const RELISTED = { own: 'b', voters: 'abc', lists: { b: 'bcd', c: 'bcd' } };
 const SUCCESSOR = { own: 'd', voters: 'abcd', lists: { b: 'abc', c: 'bcd', d: 'bcd' } };
 
@@ -61,6 +62,15 @@ const READY: Readonly<Record<string, Situation>> = {
     voters: 'abc',
     lists: { b: 'abc', c: 'abc' },
     peerCount: 3,
+  },
+  'while half of the voters are to leave, and the new list has yet to reach a node that stays': {
+    ...HALVED,
+    lists: { ...HALVED.lists, b: 'abcd' },
+  },
+  'while a cluster of one grows, before it has got the longer list': {
+    own: 'a',
+    voters: 'abc',
+    lists: { a: 'a', b: 'abc', c: 'abc' },
   },
   'while a voter runs that no node has ever listed': { ...LEAVING, delisted: '' },
   'while a voter that is to leave runs, and a listed voter is down': {
@@ -94,6 +104,11 @@ const NOT_READY: Readonly<Record<string, readonly [Situation, RegExp]>> = {
   'while a DNS name still has the address of a replaced host': [
     { own: 'b', voters: 'abcd', lists: { b: 'abcd', c: 'abcd', d: 'abcd' }, peerCount: 3 },
     /more voters than the 3 expected, and the scribe at a /,
+  ],
+  'while half of the voters are to leave, and list each other': [HALVED, /give the new list to d, c$/],
+  'even as the leader, while it is to be the only voter': [
+    { own: 'a', voters: 'ab', lists: { a: 'a', b: 'ab' }, delisted: 'b', hasServed: true, leads: true },
+    /at b .* until the leader has removed it$/,
   ],
   'while more voters are gone than new nodes are listed': [
     { own: 'c', voters: 'abcde', lists: { c: 'cdef', d: 'cdef', e: 'cdef' } },

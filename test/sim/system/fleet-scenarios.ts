@@ -94,6 +94,9 @@ class Life {
     const leaving = before.slice(size);
     const isOldFirst = 2 * size > before.length && this.#random.chance(0.5);
     if (isOldFirst) for (const host of leaving) await this.#retire(host);
+    // If the leaving hosts are half of the fleet or more, they must agree first. Their old lists would look as if the
+    // lists of the staying hosts were stale.
+    if (leaving.length >= size) for (const host of leaving) await this.#relist(host, hosts);
     await this.#rollOut(hosts);
     if (!isOldFirst) await this.#retireWhenReady(leaving, hosts);
   }
@@ -149,9 +152,6 @@ class Life {
   }
 
   async #retireWhenReady(leaving: readonly Host[], staying: readonly Host[]): Promise<void> {
-    // If the leaving hosts are half of the fleet or more, they must agree. Their old lists would look as if the lists
-    // of the staying hosts were stale.
-    if (leaving.length >= staying.length) for (const host of leaving) await this.#relist(host, staying);
     await this.#fleet.awaitReady(staying);
     for (const host of leaving) await this.#retire(host);
   }
