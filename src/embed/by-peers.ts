@@ -482,8 +482,8 @@ export class Servers {
   }
 
   /**
-   * Makes the scribe a voter if it is not one, until the node stops. If the scribe was removed and may join again, it is
-   * restarted on an emptied directory, while the worker keeps running.
+   * Makes the scribe a voter if it is not one, until the node stops. If the scribe was removed and may join again, it
+   * is restarted on an emptied directory, while the worker keeps running.
    */
   async #keepMembership(role: ScribeRole, localVolume: LocalVolume): Promise<void> {
     const { signal } = this.#controller;

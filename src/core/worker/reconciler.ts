@@ -372,8 +372,8 @@ export class Reconciler {
   #whyStays(seen: Moment, voter: ScribeMember): string | null {
     const { lists, now } = seen;
     const listers = lists.listersOf(voter);
-    if (listers.length > 0)
-      return `${voter.address} is still listed by ${listers.join(', ')}; take it off every list of peers, or start it again`;
+    const remedy = 'take it off every list of peers, or start it again';
+    if (listers.length > 0) return `${voter.address} is still listed by ${listers.join(', ')}; ${remedy}`;
     if (!lists.isUnlisted(voter)) return `${voter.address} is listed as a spare`;
     if (!seen.hasAllWorkerAnswers) return UNREPORTED;
     if (!this.#unlisted.hasLasted(voter, UNLISTED_MILLIS, now)) return 'the lists of peers have only just changed';

@@ -116,7 +116,7 @@ export function adminOfNode(node: AdminNode, ports: Readonly<Record<string, Repo
   };
 }
 
-/** Returns the admin data of a node that runs only a scribe. The node gets a new scribe if it joins its cluster anew. */
+/** Returns the admin data of a node that runs only a scribe. A node that joins anew gets a new scribe. */
 export function adminOfScribeNode(node: AdminNode): Answers {
   const ofScribe = perServer((scribe: ScribeNode) => adminOfScribe(scribe, scribe.security));
   return {

@@ -12,14 +12,16 @@ import { syncFolder } from '../../storage/blobs/new-file.ts';
 import { emptyDirectory, makeDirectory, removeFile, replaceFile } from '../operator/files/directories.ts';
 
 /** The names that a scribe's directory may hold (docs/internals/disk-format.md). No other file is ever deleted. */
-const OWN_FILES =
-  /^(IDENTITY|FORMATTING|WITNESS|LOCK|(segment|kept)-\w+\.log|spare-\w+\.seg|prepare\.tmp|.*\.corrupt|blobs|workers|peers|no-secret|has-secret|tls|lost\+found)$/;
+const OWN_FILES = [
+  /^(IDENTITY|FORMATTING|WITNESS|LOCK|(segment|kept)-\w+\.log|spare-\w+\.seg|prepare\.tmp|.*\.corrupt)$/,
+  /^(blobs|workers|peers|no-secret|has-secret|tls|lost\+found)$/,
+];
 
 const markIn = (directory: string): string => join(directory, 'tls', 'discarding');
 
 /** Returns the files in the directory that are not the scribe's. A directory with such files cannot be formatted. */
 export const foreignFilesIn = async (directory: string): Promise<string[]> =>
-  (await readdir(directory)).filter((name) => !OWN_FILES.test(name));
+  (await readdir(directory)).filter((name) => !OWN_FILES.some((pattern) => pattern.test(name)));
 
 /** Durably marks the directory's data as no longer needed. The scribe may still be running. */
 export async function beginDiscarding(directory: string): Promise<void> {
