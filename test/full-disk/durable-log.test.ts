@@ -165,7 +165,7 @@ test('S27: the space that one directory drops serves another directory on the sa
   await taker.write(taker.models[0]!, 40 * MEBIBYTE);
 });
 
-/** Appends a random mix until every directory has refused. The mix changes, so that logs lie in runs and interleaved. */
+/** Appends a random mix until every directory has refused. Logs lie both in runs and interleaved. */
 async function fillAtRandom(random: Random, directories: readonly Directory[]): Promise<void> {
   const open = new Set(directories);
   for (let busy: readonly ModelLog[] = []; open.size > 0; ) {

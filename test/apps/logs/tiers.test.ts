@@ -415,7 +415,7 @@ describe('full disks', () => {
   }
 
   for (const isSent of [false, true])
-    test(`one deleted log of sixteen gives its space back${isSent ? ' if the leader sends the copies' : ''}`, async (context) => {
+    test(`one deleted log of sixteen gives its space back${isSent ? ', with sent copies' : ''}`, async (context) => {
       const world = await full(context);
       if (isSent) world.dataBlobs.assemble = () => Promise.reject(new ScriptoriumError('RANGE_GONE', 'no source'));
       await world.logs.log('log-3').delete();
@@ -427,7 +427,7 @@ describe('full disks', () => {
   test('a refused append starts compaction if something else has filled the disks', async (context) => {
     const world = new FlushedLogs(context, FLUSH_BYTES);
     for (let round = 0; round < 20; round++) {
-      // These extents are too large to be merged, and a quarter of each data blob is too little for ordinary compaction.
+      // These extents are too large to be merged, and their waste is too little for ordinary compaction.
       await Promise.all([
         world.logs.log('a').append(Buffer.alloc(3000)),
         world.logs.log('b').append(Buffer.alloc(1100)),

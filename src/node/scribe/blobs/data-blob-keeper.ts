@@ -142,7 +142,7 @@ export class DataBlobKeeper {
   #spaceBytes: number | undefined;
   /** True if the last measurement found no room for another data blob of the largest size. */
   #isNearlyFull = false;
-  /** The total size of the compacted data blobs that are being written now. The reserve file must not grow meanwhile. */
+  /** The total size of the compacted data blobs being written now. The reserve file must not grow meanwhile. */
   compactingBytes = 0;
   /** The size of the largest data blob on this disk, and of all together, as of the last call of `measured`. */
   sizes = { largestBytes: 0, totalBytes: 0 };

@@ -125,8 +125,8 @@ function compactionReserveOf({ segmentBytes, dataBlobSizes }: DiskFacts): number
 
 /**
  * Returns the space that new data blobs must leave free on the disk, counting the reserve file as free. It is at least
- * one segment more than the threshold of `isShortOfSpace`, so that the log has room to grow. That segment is in addition
- * to the reserve for compaction.
+ * one segment more than the threshold of `isShortOfSpace`, so that the log has room to grow. That segment is in
+ * addition to the reserve for compaction.
  */
 const reserveOf = (disk: DiskFacts): number =>
   disk.snapshotBytes + disk.logBytes + disk.segmentBytes + Math.max(disk.segmentBytes, compactionReserveOf(disk));
@@ -290,8 +290,8 @@ export class LogStart {
   }
 
   /**
-   * Resizes the reserve. While the disk has no room for the snapshot's part of the reserve, this makes commands wait: it
-   * raises the journal's headroom, which commands must leave free, to two segments.
+   * Resizes the reserve. While the disk has no room for the snapshot's part of the reserve, this makes commands wait:
+   * it raises the journal's headroom, which commands must leave free, to two segments.
    */
   #reserve(disk: DiskFacts): void {
     const { log, store, budget, blobs } = this.#parts;

@@ -483,8 +483,8 @@ export class Victims {
  * Chooses the victims of a reclaiming sweep, the most wasteful first. Their needed bytes together are at most the size
  * of the largest data blob, for which every scribe's reserve has room (src/node/scribe/retention/log-start.ts).
  *
- * Data blobs with similar waste are taken in the order of their ids. Neighbouring data blobs of out-of-line values share
- * journal segments, and a segment is freed without further copying only when all its data blobs are gone.
+ * Data blobs with similar waste are taken in the order of their ids. Neighbouring data blobs of out-of-line values
+ * share journal segments, and a segment is freed without further copying only when all its data blobs are gone.
  */
 function mostWasteful(dataBlobs: readonly DataBlobUsage[]): number[] {
   const quartersUsed = ({ bytes, usedBytes }: DataBlobUsage): number => Math.round((4 * usedBytes) / bytes);
