@@ -48,7 +48,7 @@ function mentions(pattern: RegExp, error: unknown, depth = 0): boolean {
 export const isShortage = (error: unknown): boolean => mentions(SHORTAGE, error);
 
 /** True if `error` reports a shortage, or is one of the errors that a shortage can cause under another name. */
-export const mayBeShortage = (error: unknown): boolean => isShortage(error) || mentions(DISGUISED_SHORTAGE, error);
+const mayBeShortage = (error: unknown): boolean => isShortage(error) || mentions(DISGUISED_SHORTAGE, error);
 
 /** Returns the RESOURCE_EXHAUSTED error for work that has changed nothing. `what` says what could not be done. */
 export function exhausted(what: string, cause: unknown): ScriptoriumError {

@@ -13,6 +13,7 @@ import { Client, type EmbeddedNode, isScriptoriumError, type NodeOptions, startN
 import { DurableLog } from '../../src/journal.ts';
 import { freePorts } from '../../src/net/free-ports.ts';
 import { LOOPBACK_ONLY } from '../../src/net/security.ts';
+import { bundleModule } from '../../src/node/machine/bundle.ts';
 import { takeSnapshot } from '../../src/ops/operator/control/snapshots.ts';
 import { ANY_CLUSTER } from '../../src/wire/handshake.ts';
 import { temporaryDirectory, writeTree } from '../harness/temporary.ts';
@@ -101,6 +102,13 @@ const durableLog: Preparation = async () => {
       assert.ok(bytes && entry(fill).equals(bytes), `entry ${index}`);
     }
   };
+};
+
+/** Starts esbuild as a child process, which needs pipes. */
+const bundle: Preparation = async () => {
+  const machine = machineOf('a');
+  const { hash } = await bundleModule(machine);
+  return async () => assert.equal((await patiently(() => bundleModule(machine))).hash, hash);
 };
 
 const firstStart: Preparation = async () => {
@@ -194,4 +202,4 @@ const reconnect: Preparation = async () => {
   };
 };
 
-export const ACTS = { durableLog, firstStart, deploy, writes, snapshot, rebuild, client, probe, reconnect };
+export const ACTS = { durableLog, bundle, firstStart, deploy, writes, snapshot, rebuild, client, probe, reconnect };

@@ -1,7 +1,7 @@
 /** Controls shim.cc, which must be preloaded into this process. */
 import { openSync, readSync, writeSync } from 'node:fs';
 
-export const KINDS = { descriptors: 1, threads: 2, mappings: 4 } as const;
+const KINDS = { descriptors: 1, threads: 2, mappings: 4 } as const;
 
 /** The call number `first` of its kind fails, and so do all later calls of that kind for `millis`. */
 export interface Shortage {

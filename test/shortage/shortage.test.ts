@@ -20,6 +20,7 @@ const shim = join(temporaryDirectory(), 'shim.so');
 /** For each act: who does what, and for each kind of shortage, at how many calls a shortage begins outside a soak. */
 const CASES: Record<keyof typeof ACTS, readonly [string, Partial<Record<Shortage['kind'], number>>]> = {
   durableLog: ['a DurableLog is created, fills segments and is reopened', { descriptors: 3, threads: 2, mappings: 2 }],
+  bundle: ['a state machine is bundled', { descriptors: 10 }],
   firstStart: ['a node starts on an empty directory', { descriptors: 1, threads: 2 }],
   deploy: ['a node restarts and deploys new code', { descriptors: 0 }],
   writes: ['a node applies commands without losing its state', { descriptors: 0, mappings: 0 }],
