@@ -99,7 +99,7 @@ async function lifecycle(hosts: Hosts): Promise<void> {
   writeFileSync(local('fleet/settings.toml'), '[scribe]\nheartbeat = 1\n');
   await refused('fleet upgrade', 2, /heartbeat/, /No server was restarted/);
   writeFileSync(local('fleet/settings.toml'), '[scribe]\nadmin = "0.0.0.0:7101"\n');
-  await refused('fleet upgrade', 4, /vm1: scribe a is not running.*PORT_IN_USE.*again/);
+  await refused('fleet upgrade', 4, /vm1: scribe a is not running.*PORT_IN_USE.*was reverted/);
   writeFileSync(local('fleet/settings.toml'), '[worker]\nmax-batch-bytes = 65536\n');
   await hosts.run(vm2, `pkill -9 -f '[ ]scribe .*--dir'`); // a server that is not running must be upgraded too
   assert.match(await operator.run('fleet upgrade'), /upgraded 6 servers/);
