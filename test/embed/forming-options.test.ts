@@ -16,6 +16,7 @@ import { openSecurity } from '../../src/net/security.ts';
 import { REALM_PREFIX } from '../../src/net/tls/certified-name.ts';
 import { createAuthorityDirectory } from '../../src/ops/operator/pki/authority.ts';
 import { certify } from '../../src/ops/operator/pki/certificates.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 
@@ -84,6 +85,7 @@ test('three nodes without certificates, on loopback', async (context) => {
     nodes = await Promise.all([0, 1, 2].map((at) => start(at, { neverForm: at === 1 })));
     const why = `forbidden, because ${nodes[1]!.address} has the option neverForm.*(is blank.*){3}init --from`;
     for (const node of nodes) await untilSays(node, new RegExp(why));
+    assert.match((await scriptorium('status', '--peers', nodes[1]!.address)).stderr, /has the option neverForm/);
   });
 
   await context.test('form a new cluster once that node is started without the ban', async () => {
@@ -122,9 +124,18 @@ test('three nodes with certificates from an authority whose key is gone', async 
   await context.test('replace a lost disk', async () => {
     await kill(nodes[2]!);
     wipe(2);
-    const again = await start(2);
-    await untilSays(again, /^ready$/);
-    assert.equal(again.scribe!.clusterId, clusterId);
+    nodes[2] = await start(2);
+    await untilSays(nodes[2], /^ready$/);
+    assert.equal(nodes[2].scribe!.clusterId, clusterId);
+  });
+
+  await context.test("admit a scribe with a new name, which has only a scribe's certificate", async () => {
+    await kill(nodes[2]!);
+    wipe(2);
+    const newcomer = await start(2, { roles: ['scribe'], tls: join(home, 'outsider', 'scribe') });
+    await untilSays(newcomer, /^ready$/);
+    const ids = newcomer.scribe!.status().configuration.scribes.map(({ scribeId }) => scribeId);
+    assert.deepEqual(ids.sort(), ['a', 'b', 'outsider']);
   });
 });
 
