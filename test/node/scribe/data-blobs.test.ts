@@ -93,6 +93,8 @@ async function startScribes(context: TestContext, count = 3, quorums?: Quorums) 
     });
     const client = await Client.connect({ workers: [worker.address] });
     context.after(() => client.close());
+    // With these long timeouts, the first election can outlast the default deadline of a command.
+    await client.ready({ deadlineMillis: 120_000 });
     return client;
   };
   const fileOf = (number: number, id: number) => join(pathOf(`s${number}`), 'blobs', blobFileName(id));
