@@ -4,6 +4,7 @@ import type { Patch } from '../mutants/patched-core.ts';
 import { CATCH_UP_MUTANTS } from './catch-up-scenarios.ts';
 import { CLOCK_MUTANTS } from './clock-scenarios.ts';
 import { EPOCH_MUTANTS } from './epoch-scenarios.ts';
+import { FLEET_MUTANTS } from './fleet-mutants.ts';
 import { HISTORY_MUTANTS } from './history-scenarios.ts';
 import { NODE_MUTANTS } from './node-mutants.ts';
 import { REPLAY_MUTANTS } from './replay-mutants.ts';
@@ -34,6 +35,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
   ...HISTORY_MUTANTS,
   ...ZONE_MUTANTS,
   ...NODE_MUTANTS,
+  ...FLEET_MUTANTS,
   ...REPLAY_MUTANTS,
   ...EPOCH_MUTANTS,
   ...TIMER_MUTANTS,
