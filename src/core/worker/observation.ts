@@ -116,6 +116,21 @@ export class PeerLists {
     return this.#others(voter).some(({ delisted }) => delisted.includes(voter.storageUuid));
   }
 
+  /** True if every list names all of these scribes. */
+  agreeOn(...scribes: readonly ScribeMember[]): boolean {
+    return this.#lists.every(({ peers }) => scribes.every((scribe) => this.names(peers, scribe)));
+  }
+
+  /**
+   * True if every voter has been taken off some list. Such lists describe no cluster. They arise if the nodes are
+   * restarted without their peers by mistake, so that each node lists only itself.
+   */
+  get areContradictory(): boolean {
+    return this.#seen.configuration.scribes.every((voter) =>
+      this.#lists.some(({ peers, delisted }) => delisted.includes(voter.storageUuid) && !this.names(peers, voter)),
+    );
+  }
+
   /** Returns the length of the longest list, apart from the voter's own list. */
   longestWithout(voter: ScribeMember): number {
     return Math.max(0, ...this.#others(voter).map(({ peers }) => peers?.length ?? 0));

@@ -346,10 +346,14 @@ export class Reconciler {
       return { decision: replacing(replaced), ...(isSilent(seen, replaced) && { repairs: replaced }) };
 
     // If the newcomer was started in place of a silent voter, then adding the newcomer would leave a dead voter behind.
-    const omitted = configuration.scribes.find(
-      (scribe) => isSilent(seen, scribe) && !lists.names(answer.peers, scribe),
-    );
+    // Only lists that all name both of them show that the cluster is to grow.
+    const omitted = configuration.scribes.find((scribe) => isSilent(seen, scribe) && !lists.agreeOn(scribe, member));
     if (omitted !== undefined) {
+      if (lists.names(answer.peers, omitted))
+        return waits(
+          `the voter at ${omitted.address} is silent, and the lists of peers differ; start that voter, or give all ` +
+            'nodes the same list, without that voter if the new node replaces it',
+        );
       const why = this.#whyStays(seen, omitted) ?? rejections[silentFirst.indexOf(omitted)];
       return waits(`it is to replace the silent voter ${omitted.scribeId}, but ${why}`);
     }
@@ -395,6 +399,8 @@ export class Reconciler {
     const isDead = isSilent(seen, voter);
     if (lists.isEmpty || !lists.isUnlisted(voter) || !(isDead || lists.isDelisted(voter))) return null;
     const waits = (why: string): Wait => wait(`no other node lists scribe ${voter.scribeId}, but it stays: ${why}`);
+    if (lists.areContradictory)
+      return waits('every voter has been taken off some list of peers; give all nodes the same list');
     const why = this.#whyStays(seen, voter);
     if (why !== null) return waits(why);
     // If the lists name a scribe that has not come yet, the voter keeps its place for that scribe. But a dead voter

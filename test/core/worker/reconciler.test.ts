@@ -232,6 +232,33 @@ describe('a host that runs until its successor has joined', () => {
   });
 });
 
+describe('while a voter is silent, a newcomer that lists it', () => {
+  const DIFFER = /the voter at a is silent, and the lists of peers differ/;
+
+  table({
+    'is added if all nodes list both': [{ ...GROWING, lists: all('bcd', 'abcd') }, 'add d at 0'],
+    'waits if it was started with the list of the old nodes': [
+      { ...GROWING, lists: { ...all('bc', 'abc'), d: 'abcd' } },
+      DIFFER,
+    ],
+    'waits if the other nodes list the newcomer in place of that voter': [
+      { ...REPLACED_HOST, lists: { ...all('bc', 'bcd'), d: 'abcd' } },
+      DIFFER,
+    ],
+  });
+});
+
+describe('nodes that each list only themselves', () => {
+  const ALONE = { lists: { a: 'a', b: 'b' }, delisted: 'abc' };
+  const STAYS = /every voter has been taken off some list/;
+
+  table({
+    'remove no running voter': [{ ...ALONE, voters: 'abc', lists: { ...ALONE.lists, c: 'abc' } }, STAYS],
+    'remove no voter that is restarting': [{ ...ALONE, voters: 'abc' }, STAYS],
+    'do not remove each other': [{ ...ALONE, voters: 'ab' }, STAYS],
+  });
+});
+
 describe('a shorter list', () => {
   table({
     'removes a stopped voter': [STOPPED, 'remove c at 3'],
