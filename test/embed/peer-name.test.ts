@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import type { Servers } from '../../src/embed/servers.ts';
+import type { NodeSettings, Servers } from '../../src/embed/servers.ts';
 import { splitAddress } from '../../src/net/address.ts';
 import { Client } from '../../src/node/client/client.ts';
 import { until } from '../../src/tools/cluster/until.ts';
@@ -33,8 +33,8 @@ test('nodes that are given one DNS name and a count', async (context) => {
     if (hosts === null) throw Object.assign(new Error('no such name'), { code: 'ENOTFOUND' });
     return hosts.map((last) => ({ address: `127.0.0.${last}`, family: 4 }));
   });
-  const startAt = (host: number | undefined, disk: number) =>
-    start({ ...of(disk), address: host === undefined ? undefined : at(host), peers: [name], peerCount: 3 });
+  const startAt = (host: number | undefined, disk: number, more: Partial<NodeSettings> = {}) =>
+    start({ ...of(disk), address: host === undefined ? undefined : at(host), peers: [name], peerCount: 3, ...more });
   const untilLists = (node: Servers, ...wanted: number[]) => {
     const lists = () => `${node.scribe?.status().peers?.toSorted()}` === `${wanted.map(at)}` || undefined;
     return until(`the list ${wanted}`, lists, LIMIT_MILLIS);
@@ -89,7 +89,8 @@ test('nodes that are given one DNS name and a count', async (context) => {
     };
     hosts = [1, 2, 4, 5];
     await untilLists(b, 1, 2, 4, 5);
-    await startAt(5, 3);
+    // Without a worker, the node has no links that would show it that the other voters are alive.
+    await untilSays(await startAt(5, 3, { roles: ['scribe'] }), /^ready$/);
     await untilVoters(1, 2, 4, 5);
     await kill(a);
     hosts = [2, 4, 5];

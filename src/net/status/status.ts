@@ -8,6 +8,7 @@
 
 import type { Alarm } from '../../base/alarms/alarms.ts';
 import type { MissingEntry, Role } from '../../core/effects.ts';
+import { MAX_SCRIBES } from '../../core/limits.ts';
 import type { Configuration, EntryId, MembershipState, MemoryUse, StateDigest } from '../../core/types.ts';
 import type { Settings } from '../../wire/client-protocol.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
@@ -339,3 +340,9 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
 
 /** `notReady` contains this text if the log belongs to a different state machine. Waiting will not resolve that. */
 export const WRONG_MACHINE = 'this worker applies nothing';
+
+/** Reads `peers` or `delisted` from another server's status. Returns null if the field is absent or malformed. */
+export const textsIn = (field: unknown): readonly string[] | null =>
+  Array.isArray(field) && field.length <= 2 * MAX_SCRIBES && field.every((text) => typeof text === 'string')
+    ? field
+    : null;

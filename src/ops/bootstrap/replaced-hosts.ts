@@ -17,7 +17,7 @@
 import type { ScribeMember, StorageUuid } from '../../core/types.ts';
 import { hostAndPort } from '../../net/address.ts';
 import { askEach, isScribe, scribesAmong } from '../../net/rpc/status-queries.ts';
-import type { ScribeStatus, WorkerStatus } from '../../net/status/status.ts';
+import { type ScribeStatus, textsIn, type WorkerStatus } from '../../net/status/status.ts';
 import type { ScribeNode } from '../../node/scribe/node.ts';
 import type { WorkerNode } from '../../node/worker/node.ts';
 import type { Peering } from './peering.ts';
@@ -113,11 +113,16 @@ function whySurplusIsDown({ peerCount, otherVoters, leads, hasServed }: RolloutF
   return `there are more voters than the ${peerCount} expected, and the scribe at ${dead.address} does not answer`;
 }
 
-const listIn = (address: string, status: ScribeStatus | WorkerStatus): ListOfPeers => ({
-  address: hostAndPort(address),
-  peers: status.peers,
-  delisted: isScribe(status) ? (status.delisted ?? []) : [],
-});
+/** Reads the list in a server's status. The leader's spares count as listed, because the leader never removes them. */
+export function listIn(address: string, status: ScribeStatus | WorkerStatus): ListOfPeers {
+  const spares = isScribe(status) ? undefined : status.spares?.spares;
+  const spareAddresses = Array.isArray(spares) ? textsIn(spares.map((spare) => spare?.address)) : null;
+  return {
+    address: hostAndPort(address),
+    peers: textsIn(status.peers)?.concat(spareAddresses ?? []),
+    delisted: (isScribe(status) && textsIn(status.delisted)) || [],
+  };
+}
 
 interface ReplacedHostsOptions {
   readonly peering: Peering;
@@ -140,12 +145,14 @@ export class ReplacedHosts {
     this.#options = options;
   }
 
-  /** Asks the other servers for their lists. No server is asked while this node lists all voters. */
+  /** Asks the other servers for their lists, if this node does not list all voters, or there are too many voters. */
   async poll(): Promise<void> {
-    const { peering, scribe, own } = this.#options;
+    const { peering, scribe, own, peerCount = Number.POSITIVE_INFINITY } = this.#options;
     const listed = this.#options.listed();
     const voters = addressesOf(scribe.summary.settledVoters);
-    if (listed === undefined || new Set(listed.filter((address) => voters.includes(address))).size === voters.length) {
+    const listsAll = new Set(listed?.filter((address) => voters.includes(address))).size === voters.length;
+    // A node without a worker learns only from these answers which voters are alive.
+    if (listed === undefined || (listsAll && voters.length <= peerCount)) {
       this.#lists = null;
       return;
     }

@@ -1,7 +1,8 @@
 /** Tests when a voter that a node does not list keeps that node from being ready. A letter is an address. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { whyHeldBack } from '../../../src/ops/bootstrap/replaced-hosts.ts';
+import type { ScribeStatus, WorkerStatus } from '../../../src/net/status/status.ts';
+import { listIn, whyHeldBack } from '../../../src/ops/bootstrap/replaced-hosts.ts';
 
 interface Situation {
   /** The node that decides. */
@@ -141,4 +142,18 @@ test('a node is not ready while a dead voter counts whose address another voter 
     leads: false,
   });
   assert.match(why ?? '', /at b .* until the leader has removed it$/);
+});
+
+test("the leader's spares count as listed, so the outage of a former spare is an ordinary outage", () => {
+  const status = { workerId: 'w', peers: [...'abc'], spares: { spares: [{ address: 's' }] } };
+  assert.deepEqual(listIn('w:1', status as unknown as WorkerStatus).peers, [...'abcs']);
+});
+
+test('a malformed list in a status counts as unknown', () => {
+  const status = { scribeId: 'a', peers: 5, delisted: {} };
+  assert.deepEqual(listIn('a:1', status as unknown as ScribeStatus), {
+    address: 'a:1',
+    peers: undefined,
+    delisted: [],
+  });
 });

@@ -25,7 +25,7 @@ import { type Decision, Reconciler } from '../../../core/worker/reconciler.ts';
 import { namesWorker } from '../../../net/address.ts';
 import type { JoinAnswer } from '../../../net/rpc/ask-to-join.ts';
 import type { FoundScribe, PeerAnswer } from '../../../net/rpc/status-queries.ts';
-import type { ScribeStatus, WorkerStatus } from '../../../net/status/status.ts';
+import { type ScribeStatus, textsIn, type WorkerStatus } from '../../../net/status/status.ts';
 import { reaches, type SpareState, type SparesStatus, zoneOf } from '../../../net/status/zones.ts';
 import type { DriverObserver } from '../driver.ts';
 import type { RunningWorker } from '../running-worker.ts';
@@ -39,8 +39,8 @@ const PAUSE_MILLIS = { busy: 1000, quiet: 4000, zones: 10_000 };
 const NEWCOMER_MILLIS = 5000;
 /** How long the answer to a newcomer's first request waits for the newcomer's status. */
 const FIRST_ANSWER_MILLIS = 1000;
-/** The most addresses that are taken from one list, and the most newcomers that are remembered. */
-const MAX_ADDRESSES = 2 * MAX_SCRIBES;
+/** The most newcomers that are remembered. */
+const MAX_NEWCOMERS = 2 * MAX_SCRIBES;
 /** The alarm `open-change` is raised when the reconciler has not been at rest for this long. */
 const ALARM_MILLIS = 15_000;
 
@@ -50,12 +50,6 @@ const isIntact = ({ state, noSpace, damaged, objects, dataBlobs }: ScribeStatus)
   state === 'ok' &&
   !noSpace &&
   damaged.length + objects.damaged.length + objects.missing.length + dataBlobs.damaged + dataBlobs.missing === 0;
-
-/** Returns a list of texts from another server's status, or null if the field is absent or malformed. */
-const textsIn = (field: unknown): readonly string[] | null =>
-  Array.isArray(field) && field.length <= MAX_ADDRESSES && field.every((text) => typeof text === 'string')
-    ? field
-    : null;
 
 const answeringScribe = ({ address, status }: FoundScribe): AnsweringScribe => ({
   scribeId: status.scribeId,
@@ -131,7 +125,7 @@ export class ReconcilerDriver implements DriverObserver {
     // A poll does not wait for an address that was silent at the poll before, as a newcomer's listed address often was.
     if (isNewcomer && !this.#newcomers.has(member.storageUuid))
       await Promise.race([this.#worker.peers.watchStatus([member.address]).poll(), pause(FIRST_ANSWER_MILLIS)]);
-    if (isNewcomer && (this.#newcomers.size < MAX_ADDRESSES || this.#newcomers.has(member.storageUuid)))
+    if (isNewcomer && (this.#newcomers.size < MAX_NEWCOMERS || this.#newcomers.has(member.storageUuid)))
       this.#newcomers.set(member.storageUuid, { member, askedAt: systemClock.now() });
     await this.#poll(true);
     if (!this.#leads || this.#observedTerm !== term) throw driver.notLeader();
