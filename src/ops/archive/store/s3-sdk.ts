@@ -16,7 +16,8 @@ const SDK_REMEDY = `run \`npm install ${S3_SDK}\` where scriptorium is installed
 
 export const MISSING_SDK = `an archive at an s3:// URL needs Amazon's S3 client: ${SDK_REMEDY}`;
 
-const importSdk = lazily(() => import('@aws-sdk/client-s3'));
+// Keep the `catch`: esbuild refuses to bundle an import of a missing package, unless it sees that a failure is handled.
+const importSdk = lazily(() => import('@aws-sdk/client-s3').catch((error: unknown) => Promise.reject(error)));
 
 /**
  * Imports the client. If it is not installed, rejects with an error that has the given `code`. The import is slow and
