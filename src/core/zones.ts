@@ -56,7 +56,7 @@ export function describeRisk(voters: Voters, { zone, scribes, commitsAlone }: Zo
  *
  * Also returns null if the change is already done, or would be refused for another reason.
  *
- * @param end - If the change is one step of several, the voters after the last step. They are judged in its place.
+ * @param end - If the change is one step of several, the voters after the last step. They are checked in its place.
  */
 export function whyWorse(
   configuration: Configuration,

@@ -1,7 +1,7 @@
 /**
  * Copies entries from another scribe, when this scribe is so far behind that the leader no longer has them in memory
  * (R16). The leader names a source scribe and a committed entry, `upTo`. The source sends entries only if its log
- * contains `upTo`, which proves that its log matches the leader's up to that entry. After any failure the fetch stops,
+ * contains `upTo`, which shows that its log matches the leader's up to that entry. After any failure the fetch stops,
  * and the leader names another source.
  *
  * The copy must be faster than the writers, so the source's disk, the link and this disk all work at the same time:

@@ -43,7 +43,7 @@ export interface Observation {
   readonly zoneOf: ZoneOf;
 }
 
-/** Returns the scribe's answer, if the scribe has answered at the address that it claims. */
+/** Returns the scribe's answer, if the scribe has answered at the address that it gives as its own. */
 export const answerOf = (seen: Observation, { storageUuid, address }: ScribeMember): AnsweringScribe | undefined =>
   seen.scribes.find((scribe) => scribe.storageUuid === storageUuid && scribe.address === address);
 

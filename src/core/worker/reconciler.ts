@@ -9,7 +9,7 @@
  * 5. It removes a healthy voter that the other nodes have taken off their lists.
  * 6. It replaces a scribe that has been dead for a long time with a spare.
  *
- * Each step is an ordinary membership change, so it never loses data (P27). But a badly timed step could still do harm.
+ * Each step is an ordinary membership change, so it never loses data (P27). But a badly timed step is still a risk.
  * The rules here prevent these things:
  * - removing a scribe that is only cut off from the leader, or that only a stale list omits;
  * - removing a scribe whose data may be needed to repair another scribe;
@@ -162,7 +162,7 @@ export class Reconciler {
     return decision;
   }
 
-  /** Says where a scribe stands according to the last observation. Call this only after `observe`. */
+  /** Says whether a scribe is a member, and what it waits for. Call this only after `observe`. */
   verdictOn(scribe: ScribeMember): JoinVerdict {
     assert(this.#last !== null, 'a verdict follows from an observation');
     const { configuration, isCommitted, healthy, lists } = this.#last;
@@ -244,7 +244,7 @@ export class Reconciler {
       tracked.undoneAs = as;
       return { kind: 'undo', change: { kind: 'remove', scribeId: joiner.scribeId }, what };
     };
-    // A spare is recognised by its address, so a leader also knows a spare that an earlier leader has added.
+    // A spare is recognized by its address, so a leader also knows a spare that an earlier leader has added.
     if (seen.spareAddresses.includes(joiner.address)) {
       const lost = this.#stalled.hasLasted(joiner, this.#calmMillis, now);
       if (lost) return undo(`spare ${joiner.scribeId} failed before it became a voter, so it is being removed again`);

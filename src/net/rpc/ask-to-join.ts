@@ -1,4 +1,4 @@
-/** The request by which a scribe makes itself known to the leader, and learns where it stands. */
+/** The request by which a scribe makes itself known to the leader, and learns whether it is a member. */
 import { ScriptoriumError } from '../../base/errors.ts';
 import type { Index, ScribeMember, Term } from '../../core/types.ts';
 import type { JoinVerdict } from '../../core/worker/reconciler.ts';

@@ -80,7 +80,7 @@ export class StallWatch {
     const answers = await this.#peers.workers(this.#wasSilent ? workers : []);
     this.#wasSilent = workers.length > 0;
     const leader = leaderAmong(answers.map(({ status }) => status));
-    // Keep the last finding while the leader's answer is merely late.
+    // Keep the last result while the leader's answer is merely late.
     if (leader === null && this.#wasSilent) return;
     const { scribeId } = this.#stalling.own();
     const isFenced = leader?.scribes?.some((scribe) => scribe.scribeId === scribeId && scribe.isFenced) === true;

@@ -198,7 +198,8 @@ function whyUnformed(answers: readonly Answer[]): string {
   const remedy =
     ban === undefined
       ? ''
-      : `. Bring the disks back, or restore a backup with \`scriptorium init --from\`; only for a new, empty cluster, lift that ban`;
+      : '. Bring the disks back, or restore a backup with `scriptorium init --from`; only if you want a new, empty ' +
+        'cluster, restart the peers without what forbids it';
   return `no cluster was found, and ${rule}: ${answers.map(describe).join('; ')}${remedy}`;
 }
 

@@ -26,7 +26,7 @@ export function whyLost(met: readonly MetScribe[], isEverybody: boolean): string
     return areAllNew ? `${why}. ${CONSEQUENCE}` : null;
   }
   // A voter's disk counts as lost if it answers nowhere, although all peers answer or a new disk has taken its address.
-  // Another voter at its address proves nothing, because the two may have exchanged their addresses.
+  // Another voter at its address is no sign of a loss, because the two may have exchanged their addresses.
   const isNew = ({ status }: MetScribe): boolean => !isMember(configuration, status.storageUuid);
   const isReplaced = (address: string): boolean =>
     met.some((one) => isNew(one) && (isEverybody || one.address === address));

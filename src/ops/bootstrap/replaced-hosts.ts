@@ -88,7 +88,8 @@ export function whyHeldBack(facts: RolloutFacts): string | null {
   const isDelisted = ({ storageUuid }: ScribeMember): boolean =>
     lists.some(({ delisted }) => delisted.includes(storageUuid));
 
-  // If half of the voters or more leave, stopping them too early ends the quorum. So their own lists are no excuse.
+  // If half of the voters or more leave, stopping them too early ends the quorum. So the rollout waits even
+  // while they still list each other.
   const isHalved = 2 * listed.length <= otherVoters.length + 1 && unlisted.some(isDelisted);
   const listers = [...new Set(addressesOf(unlisted.flatMap(listersOf)))];
   if (isHalved && listers.length > 0 && !listers.some((address) => listed.includes(address)))

@@ -89,8 +89,8 @@ const archiveFault =
   ({ clusterId }, random, { store }) =>
     store.damage(clusterId, fault, random, () => hold(random, 1_000, 4_000));
 
-/** The chance that a step of an operator is followed by a kill, a pause or a partition. */
-const DISTURBANCE_CHANCE = 0.3;
+/** The probability that a step of an operator is followed by a kill, a pause or a partition. */
+const DISTURBANCE_PROBABILITY = 0.3;
 
 /** Makes a fault from an act of an operator who looks after embedded nodes, and adds other faults between its steps. */
 const hostFault =
@@ -99,7 +99,7 @@ const hostFault =
     const added: string[] = [];
     const betweenSteps = async (): Promise<void> => {
       await hold(random, 300, 1_000);
-      if (!random.chance(DISTURBANCE_CHANCE)) return;
+      if (!random.chance(DISTURBANCE_PROBABILITY)) return;
       const name = random.pick(['kill', 'pause', 'partition'] as const);
       added.push(name);
       await FAULTS[name](cluster, random);

@@ -115,7 +115,7 @@ export class ReconcilerDriver implements DriverObserver {
   }
 
   /**
-   * Handles a scribe's request to join, and says where the scribe stands. A scribe that `isNewcomer` is admitted as
+   * Handles a scribe's request to join, and says what the scribe waits for. A scribe that `isNewcomer` is admitted as
    * soon as the reconciler's rules allow. Any other scribe only gets the answer. Rejects with NOT_LEADER.
    */
   async askToJoin(member: ScribeMember, isNewcomer: boolean): Promise<JoinAnswer> {

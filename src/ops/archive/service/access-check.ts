@@ -27,7 +27,7 @@ import type { BuiltInContext } from '../../../node/worker/built-in-service.ts';
 import { HEX_128, ID_PATTERN } from '../../../wire/fields.ts';
 import type { Archive } from '../archive.ts';
 import { dataBlobKey, markKey } from '../format/names.ts';
-import { type Survey, witnessIn, workersToList } from './archive-workers.ts';
+import { type Survey, sharingWorkerIn, workersToList } from './archive-workers.ts';
 import { keyState, type OwnArchive } from './open.ts';
 import { archiveStats, FAILING_ARCHIVE, UNREACHABLE_ARCHIVE } from './status.ts';
 
@@ -41,7 +41,7 @@ const GRACE_POLLS = 3;
 const UNKNOWN_INCARNATION = '0'.repeat(32);
 
 /** The result of one look at all workers by the leader. */
-interface Findings {
+interface SurveyResult {
   /** The ids of the connected workers that have not confirmed that they can use their store. */
   readonly unconfirmed: readonly string[];
   /** Names the connected workers that use another store; null if there are none. Ignore it after an `error`. */
@@ -148,7 +148,7 @@ export class ArchiveAccessCheck {
    * Finds out which workers share the leader's store. If `lists` is true, also brings the list in the log up to date.
    * Surveys run one at a time, so that none of them overwrites the list with an older one.
    */
-  #survey(setting: ArchiveSetting, lists: boolean): Promise<Findings> {
+  #survey(setting: ArchiveSetting, lists: boolean): Promise<SurveyResult> {
     return this.#surveys.run(1, async () => {
       const { configuration, scribeStatuses, listArchiveWorkers, workerId, incarnation } = this.#worker;
       const [scribes, answers] = await Promise.all([lists ? scribeStatuses() : [], this.#worker.learners()]);
@@ -260,7 +260,7 @@ function whyApart(setting: ArchiveSetting, apart: readonly string[]): string | n
 function whyInDoubt(setting: ArchiveSetting, absent: readonly string[], survey: Survey): string | null {
   if (absent.length === 0) return null;
   const ifGone =
-    witnessIn(survey) === undefined
+    sharingWorkerIn(survey) === undefined
       ? 'to forget a worker that has left for good, turn tiering off and on again'
       : `a worker that has left for good is forgotten after ${REMEMBERED_MILLIS / 60_000} minutes`;
   const what = `the leader's ${setting.url} is not known to be shared by ${absent.join(', ')}, not connected now`;
@@ -279,7 +279,7 @@ function whyTiedToHost(
   configuration: Configuration,
 ): string | null {
   const { own } = survey;
-  if (!isFolder(setting) || (witnessIn(survey) ?? own).host !== own.host) return null;
+  if (!isFolder(setting) || (sharingWorkerIn(survey) ?? own).host !== own.host) return null;
   const isHere = ({ storageUuid }: ScribeMember): boolean =>
     scribes.some((scribe) => scribe.storageUuid === storageUuid && hostIdOf(`${scribe.host.name}`) === own.host);
   if (configuration.scribes.filter(isHere).length >= commitQuorumOf(configuration)) return null;

@@ -7,9 +7,9 @@
  * So the leader writes each worker that it meets into the log, and every later leader must find the mark of each listed
  * worker in its own store (access-check.ts, decision 0138).
  *
- * A worker that has left for good must not stop tiering for ever. It is taken off the list, but only while a witness
- * stays on the list. A witness is another worker whose mark is in the leader's store. A leader whose store nobody
- * shares has no witness, so waiting alone never makes such a store trusted.
+ * A worker that has left for good must not stop tiering for ever. It is taken off the list, but only while the list
+ * keeps another worker, besides the leader, whose mark is in the leader's store. So waiting alone never makes a store
+ * trusted that nobody shares.
  */
 
 import { MAX_ARCHIVE_WORKERS } from '../../../core/limits.ts';
@@ -28,7 +28,7 @@ export interface Survey {
 }
 
 /** Returns a worker that shares the leader's store, if possible on another host. */
-export function witnessIn({ own, others, isMarked }: Survey): ArchiveWorker | undefined {
+export function sharingWorkerIn({ own, others, isMarked }: Survey): ArchiveWorker | undefined {
   const marked = others.filter(isMarked);
   return marked.find(({ host }) => host !== own.host) ?? marked[0];
 }
@@ -36,9 +36,9 @@ export function witnessIn({ own, others, isMarked }: Survey): ArchiveWorker | un
 /** Returns the list that the log should hold, in the order of the workers' ids. */
 export function workersToList(survey: Survey): readonly ArchiveWorker[] {
   const { own, others, isMarked, hasLeft } = survey;
-  const witness = witnessIn(survey);
-  const staying = others.filter((worker) => witness === undefined || !hasLeft(worker));
+  const sharingWorker = sharingWorkerIn(survey);
+  const staying = others.filter((worker) => sharingWorker === undefined || !hasLeft(worker));
   // If the list is too long, leave out workers that share the store, because those would not stop an eviction.
-  const byNeed = new Set([own, witness ?? own, ...staying.filter((worker) => !isMarked(worker)), ...staying]);
+  const byNeed = new Set([own, sharingWorker ?? own, ...staying.filter((worker) => !isMarked(worker)), ...staying]);
   return [...byNeed].slice(0, MAX_ARCHIVE_WORKERS).sort((one, other) => (one.workerId < other.workerId ? -1 : 1));
 }

@@ -41,7 +41,7 @@ const POLL_MILLIS = 1000;
 const ORDER_MILLIS = 30_000;
 /**
  * How long the uploader tries to resume at a snapshot with all its data blobs, before it leaves out the lost ones. The
- * archive keeps such a flaw until retention deletes the snapshot, so a loss that is mended at once should leave none.
+ * archive keeps such a flaw until retention deletes the snapshot, so a loss that is soon repaired should leave none.
  */
 const WHOLE_START_MILLIS = 30_000;
 /** Retention deletes old objects hourly. The first time comes sooner, because a leader may not last for an hour. */

@@ -60,7 +60,7 @@ interface Silent {
   readonly linkedTo: readonly string[];
 }
 
-/** Returns the kind of alarm for a TLS failure that a new certificate would not mend; null for any other failure. */
+/** Returns the kind of alarm for a TLS failure that a new certificate would not fix; null for any other failure. */
 const codeOfTls = (failure: string | null | undefined): DerivedAlarmCode | null =>
   isOtherSecret(failure) ? 'other-secret' : isFailedHandshake(failure) ? 'failed-handshake' : null;
 
