@@ -75,7 +75,10 @@ function lackOfDescriptors(count: number): unknown {
   }
 }
 
-const isCertain = (error: unknown): boolean => isShortage(error) || lackOfDescriptors(FEW_DESCRIPTORS) !== null;
+/** True if the process is short of descriptors now. Unlike the text of an error, a user's code cannot fake this. */
+export const isShortOfDescriptors = (): boolean => lackOfDescriptors(FEW_DESCRIPTORS) !== null;
+
+const isCertain = (error: unknown): boolean => isShortage(error) || isShortOfDescriptors();
 
 /** Returns a function that is given each error of one piece of work, and returns whether to try the work again. */
 function limitDoubts(): (error: unknown) => boolean {

@@ -19,7 +19,7 @@
 import type { MessagePort, ResourceLimits } from 'node:worker_threads';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { decodeSettings, type MachineSettings } from '../../base/machine-settings.ts';
-import { exhausted, isShortage, throwIfShortage } from '../../base/shortage.ts';
+import { exhausted, isShortage, isShortOfDescriptors, throwIfShortage } from '../../base/shortage.ts';
 import { assert } from '../../core/assert.ts';
 import {
   type CodeUpgrade,
@@ -612,7 +612,10 @@ export class MachineHost {
       return 'during a query';
     }
     const at = task?.kind === 'codeUpgrade' ? task.index : task?.kind === 'apply' ? (place?.at ?? 0) : 0;
-    if (!(cause instanceof SourceFailed) && !isShortage(cause)) this.#crashes.ofLog(at === 0 ? null : at);
+    // The code and the commands of a user can put any text into an error, or ask for more memory than any host has. So
+    // the error alone does not excuse a log entry. The entry would be retried for ever, and could not be skipped.
+    const isExcused = isShortage(cause) && (at === 0 || isShortOfDescriptors());
+    if (!(cause instanceof SourceFailed) && !isExcused) this.#crashes.ofLog(at === 0 ? null : at);
     if (task === undefined) return `after index ${this.#appliedIndex}`;
     return task.kind === 'apply' ? `at index ${place?.at}` : `in ${task.kind}`;
   }

@@ -4,7 +4,9 @@
  */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
+import { join } from 'node:path';
 import { test } from 'node:test';
+import { pathToFileURL } from 'node:url';
 import { isScriptoriumError, type ScriptoriumError } from '../../../src/base/errors.ts';
 import { asBatchResult } from '../../../src/node/client/results.ts';
 import { CrashHistory } from '../../../src/node/machine/crash-history.ts';
@@ -13,6 +15,7 @@ import type { MachineBatch } from '../../../src/node/machine/tasks.ts';
 import { EntryWriter, encodeEntry } from '../../../src/wire/batch/entries.ts';
 import type { SessionHeader } from '../../../src/wire/batch/session-header.ts';
 import { decodeResults } from '../../../src/wire/results.ts';
+import { writeTree } from '../../harness/temporary.ts';
 import { batch, read, startHost } from './hosts.ts';
 
 const RECORDER = new URL('./machines/recorder.js', import.meta.url);
@@ -181,6 +184,19 @@ test('M06 a host reports the index of the command that killed its thread in the 
   const died = crash(host);
   await assert.rejects(host.apply([noop(1), batch(2, 'a', 'b'), batch(4, 'c', 'exit', 'd')]), failed);
   assert.match((await died).message, /died at index 5: /);
+});
+
+test('M06 an upgrade that kills the thread counts as a crash, even if its error reads like a shortage', async () => {
+  const source = `export default () => ({
+    apply() {},
+    read: (query) => query,
+    snapshot: () => [Buffer.of(1)],
+    restore() { throw new RangeError('Array buffer allocation failed'); },
+  });`;
+  const crashes = new CrashHistory();
+  const host = await startHost({ module: pathToFileURL(join(writeTree({ 'm.mjs': source }), 'm.mjs')) }, crashes);
+  await assert.rejects(host.replace(host.library.own, 7), /allocation failed/);
+  assert.equal(crashes.lastAt, 7);
 });
 
 test('M04 M05 a state machine that runs out of memory kills only its own thread', async () => {
