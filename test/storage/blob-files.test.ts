@@ -1,7 +1,7 @@
 /** Tests blob files on a real disk: their format, how damage is detected, and data blobs that lie in kept segments. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { constants, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { constants, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { type FileHandle, open as openFile } from 'node:fs/promises';
 import { constants as system } from 'node:os';
 import { join } from 'node:path';
@@ -47,6 +47,13 @@ async function addRun(files: BlobFiles, segment: number, block: number, position
   await files.kept.hold(segment);
   files.addRun({ dataBlob: 60, block, blocks: 3, index: 60 + block, segment, position });
 }
+
+test("S56: no blob is stored once the scribe's directory was deleted", async () => {
+  const { files } = await stored();
+  rmSync(files.folder.directory, { recursive: true });
+  await assert.rejects(files.store(ID + 1, piecesOf(RECORDS)), /its parent directory does not exist/);
+  assert.ok(!existsSync(files.folder.directory));
+});
 
 test('a blob and each kind of metadata file match their golden files and are read back', async () => {
   const { files, open } = await stored();

@@ -16,7 +16,7 @@ import { assert } from '../../core/assert.ts';
 import { ByteReader, u32At } from '../../wire/byte-reader.ts';
 import { ByteWriter } from '../../wire/byte-writer.ts';
 import type { Codec } from '../../wire/codec.ts';
-import { codeOf, making, unlessAbsent } from '../file-errors.ts';
+import { cannotMake, codeOf, making, unlessAbsent } from '../file-errors.ts';
 import { NewFile, syncFolder } from './new-file.ts';
 
 export const BLOBS_FOLDER = 'blobs';
@@ -199,10 +199,17 @@ export class BlobFolder {
     });
   }
 
-  /** Creates the folder if it is missing, and makes its name durable. */
+  /**
+   * Creates the folder if it is missing, and makes its name durable. Rejects if the scribe's directory is gone, because
+   * no scribe would ever find a blob that was stored in a new directory of that name (S56).
+   */
   async #make(): Promise<void> {
-    const made = await making(this.pathOf(), mkdir(this.pathOf(), { recursive: true, mode: 0o700 }));
-    if (made !== undefined) this.#isMade = false;
+    try {
+      await mkdir(this.pathOf(), { mode: 0o700 });
+      this.#isMade = false;
+    } catch (error) {
+      if (codeOf(error) !== 'EEXIST') throw cannotMake(this.pathOf(), error);
+    }
     if (!this.#isMade) await making(this.pathOf(), syncFolder(this.directory));
     this.#isMade = true;
   }

@@ -91,7 +91,10 @@ export function folderCalls(owner: Process, disk: Disk, folder: Folder) {
     close,
   });
   return {
-    mkdir: () => later(() => {}),
+    mkdir: (path: string) =>
+      later(() => {
+        if (basename(path) === 'blobs') throw Object.assign(new Error(`${path} exists`), { code: 'EEXIST' });
+      }),
     readdir: () => later(() => [...folder.files.keys()]),
     stat: (path: string) =>
       later(() => (owner.world.disks.has(path) ? { dev: path } : { size: find(path).bytes.length })),
