@@ -424,6 +424,15 @@ describe('full disks', () => {
       assert.equal((await readAll(world.logs.log('log-4'))).length, 40);
     });
 
+  test('an unreadable data blob does not keep the others from giving their space back', async (context) => {
+    const world = await full(context);
+    world.dataBlobs.stored.delete(world.catalog.dataBlobs[0]!.id);
+    world.dataBlobs.capacityBytes = world.dataBlobs.bytes;
+    await world.logs.log('log-3').delete();
+    await world.pass(60_000);
+    assert.equal(world.dataBlobs.bytes, (15 / 16) * world.dataBlobs.capacityBytes);
+  });
+
   test('a refused append starts compaction if something else has filled the disks', async (context) => {
     const world = new FlushedLogs(context, FLUSH_BYTES);
     for (let round = 0; round < 20; round++) {

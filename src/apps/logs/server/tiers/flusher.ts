@@ -93,6 +93,8 @@ export class Flusher {
   #hasChanged = true;
   /** Whether any data blob was in use when the last compaction sweep began. */
   #hasDataBlobs = false;
+  /** The victims of reclaiming sweeps that have met an unreadable data blob. They wait until all others are done. */
+  readonly #postponed = new Set<number>();
   /** A fingerprint of the last catalog that the scribes received, so that an unchanged catalog is not sent again. */
   #sentCatalog = '';
   #timer: { readonly at: number; cancel(): void } | null = null;
@@ -292,7 +294,14 @@ export class Flusher {
    */
   async #compact(): Promise<boolean> {
     const sweep = this.#compacting;
-    const isDone = await this.#attempt('compaction', () => this.#fitToSpace(sweep).then(() => this.#step(sweep)));
+    const isDone = await this.#attempt('compaction', async () => {
+      await this.#fitToSpace(sweep);
+      await this.#step(sweep).catch((error: unknown) => {
+        const isUnreadable = isScriptoriumError(error) && ['CORRUPT', 'RANGE_GONE'].includes(error.code);
+        if (isUnreadable && sweep.isReclaiming) for (const id of sweep.victims) this.#postponed.add(id);
+        throw error;
+      });
+    });
     sweep.hasFailed ||= !isDone;
     if (sweep.next !== null) return isDone;
     if (!sweep.hasFailed) this.#errors.delete('compaction');
@@ -313,7 +322,9 @@ export class Flusher {
     const spaceBytes = await this.#host.dataBlobs.spaceBytes();
     if (spaceBytes >= MIN_SPACE_FLUSHES * flushBytes) return;
     const coldThrough = this.#host.coldTier()?.through ?? 0;
-    const victims = mostWasteful(closedIn(await this.#catalog()).filter(({ id }) => id > coldThrough));
+    const warm = closedIn(await this.#catalog()).filter(({ id }) => id > coldThrough);
+    const victims = mostWasteful(warm, this.#postponed);
+    if (victims.length === 0) this.#postponed.clear();
     if (victims.length === 0 && spaceBytes >= flushBytes) return;
     sweep.victims = victims;
     sweep.isReclaiming = true;
@@ -486,10 +497,10 @@ export class Victims {
  * Data blobs with similar waste are taken in the order of their ids. Neighbouring data blobs of out-of-line values
  * share journal segments, and a segment is freed without further copying only when all its data blobs are gone.
  */
-function mostWasteful(dataBlobs: readonly DataBlobUsage[]): number[] {
+function mostWasteful(dataBlobs: readonly DataBlobUsage[], except: ReadonlySet<number>): number[] {
   const quartersUsed = ({ bytes, usedBytes }: DataBlobUsage): number => Math.round((4 * usedBytes) / bytes);
   const candidates = dataBlobs
-    .filter(({ bytes, usedBytes }) => usedBytes <= (1 - MIN_WASTE) * bytes)
+    .filter(({ id, bytes, usedBytes }) => usedBytes <= (1 - MIN_WASTE) * bytes && !except.has(id))
     .sort((one, other) => quartersUsed(one) - quartersUsed(other) || one.id - other.id);
   let leftBytes = dataBlobs.reduce((largest, { bytes }) => Math.max(largest, bytes), 0);
   const victims: number[] = [];
