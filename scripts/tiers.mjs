@@ -59,6 +59,7 @@ const FILES = {
     'embed/forming-options',
     'embed/handlers',
     'embed/moves',
+    'embed/node/rejoin',
     'embed/node/removal',
     'embed/node/three',
     'embed/peer-name',

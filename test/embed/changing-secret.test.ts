@@ -49,6 +49,10 @@ const untilSays = (servers: Servers, why: RegExp) =>
     assert.match(servers.whyNotReady() ?? 'ready', why),
   );
 
+/** Repeats a command until its error has this text. On a busy host, a command may give up on a server too early. */
+const untilFails = (why: RegExp, ...args: readonly string[]) =>
+  until(`${args[0]} to fail with ${why}`, async () => why.test((await scriptorium(...args)).stderr) || undefined);
+
 /** Returns the means to run `count` peers. The node with the number `count` is not a peer, and can run a worker. */
 async function clusterOf(context: TestContext, count: number) {
   const addresses = (await freePorts(count + 1)).map((port) => `127.0.0.1:${port}`);
@@ -147,8 +151,7 @@ test('the secret is changed node by node', async (context) => {
   });
 
   await context.test('the old secret gives no access afterwards', async () => {
-    const { stderr } = await scriptorium('status', '--peers', peers.join(), ...WITH_OLD);
-    assert.match(stderr, /not of this secret/);
+    await untilFails(/not of this secret/, 'status', '--peers', peers.join(), ...WITH_OLD);
   });
 });
 
@@ -213,7 +216,7 @@ test('a host whose OpenSSL does not allow TLS 1.3', async (context) => {
     await untilSays(nodes[0]!, /the TLS handshake failed: the other side does not allow TLS 1\.3/);
     const refused = () => nodes[0]!.security.credentials!.alarms.find(({ message }) => /TLS 1\.3/.test(message));
     await until('the alarm of the side that was dialled', refused);
-    assert.match((await scriptorium('check', '--peers', peers.join(), ...WITH_OLD)).stderr, /TLS 1\.3/);
+    await untilFails(/TLS 1\.3/, 'check', '--peers', peers.join(), ...WITH_OLD);
   });
 
   // Node.js overrides `MaxProtocol` for its own sockets, so the cluster forms, and only the addon's handshakes fail.

@@ -85,7 +85,8 @@ test('three nodes without certificates, on loopback', async (context) => {
     nodes = await Promise.all([0, 1, 2].map((at) => start(at, { neverForm: at === 1 })));
     const why = `forbidden, because ${nodes[1]!.address} has the option neverForm.*(is blank.*){3}init --from`;
     for (const node of nodes) await untilSays(node, new RegExp(why));
-    assert.match((await scriptorium('status', '--peers', nodes[1]!.address)).stderr, /has the option neverForm/);
+    const status = async () => (await scriptorium('status', '--peers', nodes[1]!.address)).stderr;
+    await until('`status` to name the ban', async () => /has the option neverForm/.test(await status()) || undefined);
   });
 
   await context.test('form a new cluster once that node is started without the ban', async () => {

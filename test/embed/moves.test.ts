@@ -16,8 +16,17 @@ import { kill, read, secret, threeAt, untilSays, write } from './peers-rig.ts';
 
 const LIMIT_MILLIS = 120_000;
 const secretFile = join(writeTree({ secret }), 'secret');
-const command = (name: string, peers: readonly string[]) =>
-  scriptorium(name, '--json', '--peers', peers.join(), '--secret-file', secretFile);
+
+/** Repeats a command until it prints `text`. On a busy host, a command may give up on a server too early. */
+const untilPrints = (name: string, peers: readonly string[], text: RegExp) =>
+  until(
+    `${name} to print ${text}`,
+    async () => {
+      const result = await scriptorium(name, '--json', '--peers', peers.join(), '--secret-file', secretFile);
+      return text.test(result.stdout) ? result : undefined;
+    },
+    LIMIT_MILLIS,
+  );
 
 const allReady = (nodes: readonly Servers[]) => Promise.all(nodes.map((node) => untilSays(node, /^ready$/)));
 
@@ -72,7 +81,7 @@ test('three nodes whose disks change places', async (context) => {
   });
 
   await context.test('show a node as down although another has moved to its address', async () => {
-    const { stdout, stderr } = await command('status', [peers[1]!]);
+    const { stdout, stderr } = await untilPrints('status', [peers[1]!], /has moved to this address/);
     const whys = JSON.parse(stdout || '{}').scribes?.map(({ why }: { why?: string }) => why);
     assert.match(`${whys}`, /has moved to this address/, stderr);
   });
@@ -123,9 +132,8 @@ test('three nodes that have lost their disks one after the other', async (contex
 
   await context.test('say that all disks are lost, also in `check`', async () => {
     for (const node of nodes) await untilSays(node, /^the disks of all members are lost/);
-    const { code, stdout, stderr } = await command('check', peers);
+    const { code, stdout, stderr } = await untilPrints('check', peers, /"lost-quorum"/);
     assert.equal(code, 5, stderr);
-    assert.match(stdout, /"lost-quorum"/);
     assert.doesNotMatch(stdout, /start a worker/);
   });
 });

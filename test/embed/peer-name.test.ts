@@ -99,7 +99,7 @@ test('nodes that are given one DNS name and a count', async (context) => {
   });
 });
 
-const canUnshare = spawnSync('unshare', ['--mount', '--pid', '--fork', 'true']).status === 0;
+const canUnshare = spawnSync('unshare', ['--mount', '--pid', '--fork', '--mount-proc', 'true']).status === 0;
 
 test('the command line forms and finds a cluster by a name in the hosts file', {
   skip: !canUnshare,

@@ -105,7 +105,8 @@ const segmentsIn = (directory: string): string[] =>
 
 /** Ways to take the files away from an open log that has one segment. */
 const REMOVALS: Record<string, (directory: string) => void> = {
-  'its directory was deleted': (directory) => rmSync(directory, { recursive: true }),
+  // The journal's background thread may create a file while the directory is being emptied.
+  'its directory was deleted': (directory) => rmSync(directory, { recursive: true, maxRetries: 10 }),
   'its directory was renamed': (directory) => renameSync(directory, `${directory}-moved`),
   'its directory was replaced': (directory) => {
     renameSync(directory, `${directory}-moved`);

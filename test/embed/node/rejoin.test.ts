@@ -11,7 +11,7 @@ import { freePorts } from '../../../src/net/free-ports.ts';
 import { beginDiscarding } from '../../../src/ops/bootstrap/discarding.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
-import { LONG_DEADLINE, type Node, start, untilEvent } from './rig.ts';
+import { LONG_DEADLINE, type Node, start, untilEvent, untilRemoved } from './rig.ts';
 
 const root = temporaryDirectory();
 const peers = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
@@ -41,7 +41,7 @@ test('a removed node that keeps running stays out, and says how it can join agai
   nodes = await Promise.all(peers.map(startAt));
   for (const node of nodes) await node.ready(LONG_DEADLINE);
   assert.equal(await nodes[0]!.commands.tick(undefined, LONG_DEADLINE), 1);
-  await nodes[0]!.removeMember(third);
+  await untilRemoved(() => nodes[0]!.removeMember(third));
   await untilThirdSays(/was removed.*restart it to make it join again/);
 });
 

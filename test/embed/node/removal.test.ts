@@ -10,7 +10,7 @@ import { silentLogger } from '../../../src/base/log.ts';
 import { freePorts } from '../../../src/net/free-ports.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { temporaryDirectory } from '../../harness/temporary.ts';
-import { LONG_DEADLINE, type Node, start, untilEvent } from './rig.ts';
+import { LONG_DEADLINE, type Node, start, untilEvent, untilRemoved } from './rig.ts';
 
 const root = temporaryDirectory();
 const peers = (await freePorts(4)).map((port) => `127.0.0.1:${port}`);
@@ -72,7 +72,7 @@ test('the removal of an address that no member has is refused', async () => {
 });
 
 test('the removal of a dead voter raises the failure tolerance', async () => {
-  await nodes[0]!.removeMember(peers[3]!);
+  await untilRemoved(() => nodes[0]!.removeMember(peers[3]!));
   await untilOnlyMembers();
   await untilTolerance(1);
 });
@@ -81,13 +81,7 @@ test('leaders decommission themselves down to one node, and no write is lost wit
   for (const count of [2, 3]) {
     const leader = await until('a leader', () => nodes.find((node) => node.leader?.isSelf));
     assert.equal(await leader.commands.tick(undefined, LONG_DEADLINE), count);
-    // A busy host may let a voter fall behind for a moment, and the removal is then rightly refused.
-    await until('the removal', () =>
-      leader.decommission().then(
-        () => true,
-        (error) => void assert.equal(error.code, 'CHANGE_REFUSED'),
-      ),
-    );
+    await untilRemoved(() => leader.decommission());
     rmSync(join(root, leader.address), { recursive: true });
     nodes = nodes.filter((node) => node !== leader);
     await assert.rejects(leader.status(), { code: 'CLOSED' });

@@ -1,7 +1,9 @@
 /** Helpers for the tests of embedded nodes. */
+import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import type { Worker } from 'node:worker_threads';
 import { type EmbeddedNode, type NodeEvents, type NodeOptions, startNode } from '../../../src/index.ts';
+import { until } from '../../../src/tools/cluster/until.ts';
 import type tally from './tally.ts';
 
 export type Node = EmbeddedNode<typeof tally>;
@@ -25,6 +27,18 @@ export async function start(options: NodeOptions<typeof tally>): Promise<{ node:
 export async function untilEvent(node: Node, event: keyof NodeEvents, holds: () => unknown): Promise<void> {
   while (!holds()) await once(node, event);
 }
+
+/**
+ * Repeats a removal while it is refused. A voter may be behind for a moment, as just after a write that the other
+ * voters have committed, and a removal is then rightly refused.
+ */
+export const untilRemoved = (remove: () => Promise<void>): Promise<true> =>
+  until('the removal', () =>
+    remove().then(
+      () => true as const,
+      (error) => void assert.equal(error.code, 'CHANGE_REFUSED', error),
+    ),
+  );
 
 export const block = (millis: number): unknown => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, millis);
 
