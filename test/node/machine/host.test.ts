@@ -195,6 +195,7 @@ test('M06 an upgrade that kills the thread counts as a crash, even if its error 
   });`;
   const crashes = new CrashHistory();
   const host = await startHost({ module: pathToFileURL(join(writeTree({ 'm.mjs': source }), 'm.mjs')) }, crashes);
+  await host.apply([batch(1, 'a')]);
   await assert.rejects(host.replace(host.library.own, 7), /allocation failed/);
   assert.equal(crashes.lastAt, 7);
 });
