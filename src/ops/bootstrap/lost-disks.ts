@@ -27,7 +27,8 @@ export function whyLost(met: readonly MetScribe[], isEverybody: boolean): string
   }
   // A voter's disk counts as lost if it answers nowhere, although all peers answer or a new disk has taken its address.
   // Another voter at its address is no sign of a loss, because the two may have exchanged their addresses.
-  const isNew = ({ status }: MetScribe): boolean => !isMember(configuration, status.storageUuid);
+  const isNew = ({ status }: MetScribe): boolean =>
+    status.state !== 'removed' && !isMember(configuration, status.storageUuid);
   const isReplaced = (address: string): boolean =>
     met.some((one) => isNew(one) && (isEverybody || one.address === address));
   const lost = votersOf(configuration).filter(
@@ -43,8 +44,12 @@ export async function reportLostDisks(peering: Peering, scribe: ScribeNode): Pro
   const { others, whyIncomplete } = peering;
   const status = scribe.status();
   const isLed = status.state === 'ok' ? status.notReady === null : status.leader !== null;
-  const met = isLed ? [] : await peering.statusesAt(others, scribe.clusterId);
-  const isEverybody = whyIncomplete === null && met.length === others.length;
+  // Ask the voters too. While the cluster shrinks, a healthy voter may be missing from this node's list.
+  const unlisted = votersOf(status.configuration).filter(({ address }) =>
+    [status, ...others].every((peer) => peer.address !== address),
+  );
+  const met = isLed ? [] : await peering.statusesAt([...others, ...unlisted], scribe.clusterId);
+  const isEverybody = whyIncomplete === null && others.every((peer) => met.some((one) => one.address === peer.address));
   const why = isLed ? null : whyLost([{ address: status.address, status }, ...met], isEverybody);
   scribe.metrics.alarms.update(LOST_QUORUM, why);
 }

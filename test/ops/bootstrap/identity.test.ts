@@ -49,6 +49,12 @@ test('disks count as lost only where new disks have taken their places', () => {
   assert.equal(lost(true, 'aa', 'bb', 'xc'), 'nothing', 'a quorum is left');
 });
 
+test('a removed scribe does not count as a new disk that has taken the place of a voter', () => {
+  const configuration = { index: 2, scribes: scribes.slice(0, 1) };
+  const status = { ...scribes[1], configuration, state: 'removed' } as unknown as ScribeStatus;
+  assert.equal(whyLost([{ address: status.address, status }], true), null);
+});
+
 /** Returns a name of three peers after these answers. Each letter is an address, and null is a failure. */
 async function nameAfter(...answers: readonly (string | null)[]): Promise<PeerName> {
   let next: string | null = null;
