@@ -45,8 +45,9 @@ export class DiskProber {
     if (((await freeBytes(this.#directory)) ?? MIN_FREE_BYTES) < MIN_FREE_BYTES)
       throw new ScriptoriumError('NO_SPACE', 'measuring the disk requires 256 MiB of free space; free some space');
     try {
-      await mkdir(this.#folder, { recursive: true, mode: 0o700 }).catch((cause: unknown) => {
-        throw cannotMake(this.#folder, cause);
+      // Not recursive: if the scribe's directory has been deleted, a probe must not create that directory again.
+      await mkdir(this.#folder, { mode: 0o700 }).catch((cause: NodeJS.ErrnoException) => {
+        if (cause.code !== 'EEXIST') throw cannotMake(this.#folder, cause);
       });
       return await probeDisk(this.#folder, ...QUICK_PROBE);
     } finally {
