@@ -18,9 +18,10 @@ Exit codes: 0 done, 1 failed, 2 wrong usage, 3 refused data,
   6 the state machine refused the call.`;
 
 /** Maps a flag that users often guess to the option that they probably mean. Used in the error for an unknown flag. */
-const MEANT: ReadonlyMap<string, string> = new Map([
+const MEANT: readonly (readonly [flag: string, option: string])[] = [
   ['--workers', 'workerCount'],
   ['--scribes', 'scribeCount'],
+  ['--scribes', 'peers'],
   ['--join', 'cluster'],
   ['--scribe', 'id'],
   ['--tls', 'certificates'],
@@ -30,7 +31,7 @@ const MEANT: ReadonlyMap<string, string> = new Map([
   ['--against', 'baseline'],
   ['--minutes', 'seconds'],
   ['--running', 'cluster'],
-]);
+];
 
 /** Text to print instead of running a command, such as the help, and the exit code that goes with it. */
 export interface Printout {
@@ -55,7 +56,7 @@ const examplesHelp = (commands: readonly Command[]): string =>
  */
 function withMeantFlag(error: CommanderError, command: Command): Error {
   const [, given = ''] = /unknown option '([\w-]+)/.exec(error.message) ?? [];
-  const meant = MEANT.get(given) ?? '';
+  const meant = MEANT.find(([flag, option]) => flag === given && option in command.options)?.[1] ?? '';
   const option = command.options[meant];
   if (option === undefined) return error;
   return badOption(`${fullNameOf(command)} has no ${given}; use --${dashed(meant)}: ${option.description}`);
