@@ -17,17 +17,20 @@ import type { Shortage } from './injector.ts';
 const CALLS_IN_SOAK = 200;
 const shim = join(temporaryDirectory(), 'shim.so');
 
-/** For each act: who does what, and for each kind of shortage, at how many calls a shortage begins outside a soak. */
+/**
+ * For each act: who does what, and for each kind of shortage, at how many calls besides the first a shortage begins
+ * outside a soak. A whole node makes its calls in another order in each run, so only a soak tries its later calls.
+ */
 const CASES: Record<keyof typeof ACTS, readonly [string, Partial<Record<Shortage['kind'], number>>]> = {
   durableLog: ['a DurableLog is created, fills segments and is reopened', { descriptors: 3, threads: 2, mappings: 2 }],
   bundle: ['a state machine is bundled', { descriptors: 10 }],
-  firstStart: ['a node starts on an empty directory', { descriptors: 1, threads: 2 }],
+  firstStart: ['a node starts on an empty directory', { descriptors: 0, threads: 0 }],
   deploy: ['a node restarts and deploys new code', { descriptors: 0 }],
   writes: ['a node applies commands without losing its state', { descriptors: 0, mappings: 0 }],
-  snapshot: ['a node takes a snapshot', { descriptors: 1, threads: 1 }],
-  rebuild: ['a node rebuilds its state machine', { descriptors: 2, threads: 1 }],
+  snapshot: ['a node takes a snapshot', { descriptors: 0, threads: 0 }],
+  rebuild: ['a node rebuilds its state machine', { descriptors: 0, threads: 0 }],
   client: ['a client connects and writes', { descriptors: 2 }],
-  probe: ['a node serves its probes and metrics', { descriptors: 1 }],
+  probe: ['a node serves its probes and metrics', { descriptors: 0 }],
   reconnect: ['one of three nodes restarts and reconnects', { descriptors: 0 }],
 };
 

@@ -33,6 +33,7 @@ const COPIED = [
   'base/debounce.js',
   'base/event-queue.js',
   'base/keep-shape.js',
+  'base/shortage.js',
   'base/wake-timer.js',
   'node/machine/code.js',
   'node/machine/tasks.js',
