@@ -22,9 +22,10 @@ std::string Parent(const std::string& directory) {
 }
 
 // True for names that a directory may contain before it is formatted. `tls` holds the certificate that an operator has
-// installed for the future server.
+// installed for the future server. `bootstrap` holds what a blank scribe must remember until it is formatted.
 bool IsAllowedBeforeFormat(const std::string& name) {
-  return name == kLockName || name == kFormattingName || name == "lost+found" || name == "tls";
+  return name == kLockName || name == kFormattingName || name == "lost+found" || name == "tls" ||
+         name == "bootstrap";
 }
 
 // Lists the files that an interrupted creation of this journal left behind. Returns an error if there are other files.

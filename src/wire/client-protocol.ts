@@ -34,7 +34,7 @@ import {
   type ValueOf,
 } from './codec.ts';
 import { CHANGE, MEMBER } from './configuration.ts';
-import { ERROR_CODE, MACHINE_CODE, SERVER_ADDRESS } from './fields.ts';
+import { ENTRY_ID, ERROR_CODE, MACHINE_CODE, SERVER_ADDRESS } from './fields.ts';
 import {
   FRAME_HEADER_BYTES,
   FRAME_TYPES,
@@ -179,10 +179,10 @@ const CALLS = {
   keepSettings: struct({ settings: SETTINGS }),
   changeMembers: struct({ change: CHANGE }),
   /**
-   * From a scribe to the leader: say whether this scribe is a member, and admit it if it `isNewcomer`. The reply is a
-   * `statusReply` with a `JoinAnswer`.
+   * From a scribe to the leader: say whether this scribe is a member, and admit it if it `isNewcomer`. `committed` is
+   * the last entry that the scribe knows to be committed. The reply is a `statusReply` with a `JoinAnswer`.
    */
-  askToJoin: struct({ member: MEMBER, isNewcomer: flag }),
+  askToJoin: struct({ member: MEMBER, isNewcomer: flag, committed: ENTRY_ID }),
   /** To a worker: report the addresses of the other workers, immediately and again after every change. */
   watchWorkers: struct({}),
   /**

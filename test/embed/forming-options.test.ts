@@ -3,7 +3,7 @@
  */
 
 import assert from 'node:assert/strict';
-import { readdirSync, rmSync, statSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { NAMED_LOGS } from '../../src/apps/logs/module.ts';
@@ -16,6 +16,7 @@ import { openSecurity } from '../../src/net/security.ts';
 import { REALM_PREFIX } from '../../src/net/tls/certified-name.ts';
 import { createAuthorityDirectory } from '../../src/ops/operator/pki/authority.ts';
 import { certify } from '../../src/ops/operator/pki/certificates.ts';
+import { launchWorker } from '../../src/start-worker.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
@@ -93,6 +94,43 @@ test('three nodes without certificates, on loopback', async (context) => {
     await kill(nodes[1]!);
     await untilSays(await start(1), /^ready$/);
   });
+});
+
+test('a blank scribe keeps the uuid that an earlier build has stored in the folder tls', async (context) => {
+  const { peers, root, start } = await threeNodes(context);
+  const file = join(root, 'a', 'tls', 'forming.json');
+  const storageUuid = randomHex(16);
+  mkdirSync(join(root, 'a', 'tls'), { recursive: true });
+  writeFileSync(file, JSON.stringify({ schema: 1, storageUuid, sinceMillis: 1, pledges: [], address: peers[0] }));
+  const node = await start(0, { peers: peers.slice(0, 1), roles: ['scribe'] });
+  await node.started;
+  assert.equal(node.scribe!.status().storageUuid, storageUuid);
+  assert.ok(!existsSync(file));
+});
+
+test('three scribes without certificates, under a worker that has no list of peers', async (context) => {
+  const { peers, start } = await threeNodes(context, () => ({ roles: ['scribe'] }));
+  const scribes = await Promise.all([0, 1, 2].map((at) => start(at)));
+  for (const scribe of scribes) await scribe.started;
+  const { clusterId } = scribes[0]!.scribe!;
+  const [port] = await freePorts(1);
+  const place = { host: '127.0.0.1', port: port!, workerId: 'w', clusterId, scribes: peers };
+  const worker = await launchWorker({ ...place, machine: NAMED_LOGS, logger: silentLogger });
+  context.after(() => worker.kill());
+  for (const scribe of scribes) await untilSays(scribe, /^ready$/);
+
+  async function shrinkTo(size: number): Promise<void> {
+    for (let at = 0; at < size; at++) {
+      await kill(scribes[at]!);
+      scribes[at] = await start(at, { peers: peers.slice(0, size) });
+    }
+    const hasShrunk = () => scribes[0]!.scribe?.summary.settledVoters.length === size || undefined;
+    await until(`${size} voters`, hasShrunk, 120_000);
+    await untilSays(scribes[0]!, /^ready$/);
+  }
+
+  await context.test('shrink to two by their lists', () => shrinkTo(2));
+  await context.test('shrink to one by their lists', () => shrinkTo(1));
 });
 
 test('three nodes with certificates from an authority whose key is gone', async (context) => {

@@ -253,7 +253,7 @@ export const REQUESTS: { readonly [K in ClientRequest['kind']]: Extract<ClientRe
     leaseMillis: 10_000,
     settings: { maxBatchesInFlight: 8, maxBlockBytes: 65_536 },
   },
-  askToJoin: { kind: 'askToJoin', request: 35, member: nonVoter, isNewcomer: true },
+  askToJoin: { kind: 'askToJoin', request: 35, member: nonVoter, isNewcomer: true, committed: { index: 9, term: 2 } },
   keepSettings: { kind: 'keepSettings', request: 34, settings: { maxBatchBytes: 16_384 } },
   measureDisk: { kind: 'measureDisk', request: 12 },
   changeMembers: {

@@ -150,6 +150,9 @@ export class ScribeCore {
   get peers(): LoggedConfiguration {
     return this.#membership.newest;
   }
+  get mayHaveVoted(): boolean {
+    return this.#membership.mayHaveVoted;
+  }
   get membershipState(): MembershipState {
     return this.#membership.membershipState;
   }

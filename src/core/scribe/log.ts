@@ -8,6 +8,7 @@
  */
 import { assert } from '../assert.ts';
 import type { Persist, ScribeStart } from '../effects.ts';
+import { isVoter } from '../quorum.ts';
 import { TermMap } from '../term-map.ts';
 import {
   type Batch,
@@ -18,6 +19,7 @@ import {
   type LoggedConfiguration,
   lastIndex,
   type SnapshotBase,
+  type StorageUuid,
   sameId,
   type Term,
 } from '../types.ts';
@@ -97,6 +99,13 @@ export class ScribeLog {
   configurationAt(index: Index): LoggedConfiguration | undefined {
     const readable = this.#configurations.filter((found): found is LoggedConfiguration => found.configuration !== null);
     return readable.findLast(({ id }) => id.index <= index) ?? readable[0];
+  }
+
+  /** True if some configuration since the start of the log gives this disk a vote, or is unreadable. */
+  mayNameVoter(storageUuid: StorageUuid): boolean {
+    return this.#configurations.some(
+      ({ configuration }) => configuration === null || isVoter(configuration, storageUuid),
+    );
   }
 
   /** True if the newest configuration is unreadable on disk. The scribe then does not know who is a member (R29). */

@@ -69,6 +69,11 @@ export class OwnMembership {
     return this.#log.isConfigurationLost && !this.mayStore;
   }
 
+  /** False if the log shows that this scribe has had no vote since the log's start. */
+  get mayHaveVoted(): boolean {
+    return this.#log.mayNameVoter(this.#storageUuid);
+  }
+
   get membershipState(): MembershipState {
     if (this.#log.isConfigurationLost) return 'unsure';
     if (!this.isMember && isVoter(this.logged.configuration, this.#storageUuid)) return 'removed';

@@ -4,7 +4,7 @@
  * the leader compares the lists with the configuration, and takes one step at a time. In the order of urgency:
  * 1. It cancels a change whose new scribe does not finish joining, or holds up the replacement of a silent voter.
  * 2. It replaces a silent voter with a *newcomer*, which is a scribe that has asked to join.
- * 3. It removes a silent voter that no other node lists.
+ * 3. It removes a silent voter that no other node lists, if the voter was taken off a list or only raises the quorum.
  * 4. It admits any other newcomer.
  * 5. It removes a healthy voter that the other nodes have taken off their lists.
  * 6. It replaces a scribe that has been dead for a long time with a spare.
@@ -403,9 +403,17 @@ export class Reconciler {
       return waits('every voter has been taken off some list of peers; give all nodes the same list');
     const why = this.#whyStays(seen, voter);
     if (why !== null) return waits(why);
+    // A silent voter that no node has taken off its list may be healthy, and only cut off from nodes with stale lists.
+    // Such a voter is removed only from an even number of voters, because the cluster then survives as many losses
+    // without the voter as with it.
+    const size = configuration.scribes.length;
+    if (size % 2 === 1 && !lists.isDelisted(voter))
+      return waits(
+        'no node has taken it off its list, so it may only be cut off; add it to the peers of the other nodes, or if ' +
+          `it is gone for good, run \`members remove --id ${voter.scribeId}\``,
+      );
     // If the lists name a scribe that has not come yet, the voter keeps its place for that scribe. But a dead voter
     // among an even number of voters only raises the quorum, so it does not keep its place for long.
-    const size = configuration.scribes.length;
     const isBurden =
       size % 2 === 0 && lists.isDelisted(voter) && this.#silent.hasLasted(voter, SILENT_MILLIS, seen.now);
     if (size <= lists.longestWithout(voter) && !isBurden)

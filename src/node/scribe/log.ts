@@ -19,7 +19,7 @@ import type { Peer, ScribeOptions, ScribeStart } from '../../core/effects.ts';
 import type { Message, PeerKey } from '../../core/messages.ts';
 import { isNonVoter, membersOf } from '../../core/quorum.ts';
 import { scribeTiming } from '../../core/timing.ts';
-import type { Configuration, Index, ScribeMember } from '../../core/types.ts';
+import type { Configuration, EntryId, Index, ScribeMember } from '../../core/types.ts';
 import { Links } from '../../net/links/links.ts';
 import type { Listener } from '../../net/links/transport/transport.ts';
 import type { Access } from '../../net/security.ts';
@@ -136,6 +136,12 @@ export class ScribeLog implements HostedLog {
   /** The voters before any change that is not known to be complete and committed. */
   get settledVoters(): readonly ScribeMember[] {
     return this.#driver.core.settledVoters;
+  }
+
+  /** The last entry that is known to be committed, and whether the log may give this scribe a vote anywhere. */
+  get past(): { readonly committed: EntryId; readonly mayHaveVoted: boolean } {
+    const { commit, mayHaveVoted } = this.#driver.core;
+    return { committed: commit, mayHaveVoted };
   }
 
   /** Returns the status of the scribe, which combines the status of this log with that of its host. */

@@ -19,7 +19,7 @@
 import type { Alarm } from '../../base/alarms/alarms.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { checkServerRuntime } from '../../base/runtime.ts';
-import type { Configuration, ScribeMember } from '../../core/types.ts';
+import type { Configuration, EntryId, ScribeMember } from '../../core/types.ts';
 import type { Security, SharingSecurity } from '../../net/security.ts';
 import type { ScribeStatus } from '../../net/status/status.ts';
 import { CLUSTER_SUBLOG, type RecoveryReport } from '../../storage/journal-types.ts';
@@ -102,6 +102,14 @@ export class ScribeNode {
    */
   get hasFollowed(): boolean {
     return this.#log.hasFollowed;
+  }
+
+  /**
+   * The last entry that the scribe knows to be committed, and whether its log may give it a vote anywhere.
+   * @internal
+   */
+  get past(): { readonly committed: EntryId; readonly mayHaveVoted: boolean } {
+    return this.#log.past;
   }
 
   /** What `scriptorium status --json` shows of this scribe. */

@@ -7,8 +7,9 @@ import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { isEncodedSettings } from '../../base/machine-settings.ts';
 import { MAX_FRAME_BYTES } from '../../core/limits.ts';
 import type { MembershipChange } from '../../core/membership.ts';
-import type { Index, ScribeMember } from '../../core/types.ts';
+import type { Index } from '../../core/types.ts';
 import type { Link, LinkHandlers } from '../../net/links/transport/transport.ts';
+import type { JoinRequest } from '../../net/rpc/ask-to-join.ts';
 import type { Connection } from '../../net/rpc/connection.ts';
 import type { Usage } from '../../net/rpc/probes.ts';
 import { answerRequests } from '../../net/rpc/serve.ts';
@@ -67,7 +68,7 @@ export interface ClientBackend {
   /** Resolves when the membership change is committed and complete. */
   changeMembers(change: MembershipChange): Promise<void>;
   /** Resolves with the leader's answer to a scribe that asks about its membership. See `ReconcilerDriver`. */
-  askToJoin(member: ScribeMember, isNewcomer: boolean): Promise<object>;
+  askToJoin(request: JoinRequest): Promise<object>;
   /** Resolves when the order to skip a log entry is committed. */
   skip(index: Index): Promise<void>;
   /**
@@ -238,7 +239,7 @@ export function openClientConnection(link: Link, backend: ClientBackend, protoco
         (error: unknown) => refuse(request, error),
       );
     } else if (message.kind === 'askToJoin') {
-      backend.askToJoin(message.member, message.isNewcomer).then(
+      backend.askToJoin(message).then(
         (status) => answer({ kind: 'statusReply', request, status }),
         (error: unknown) => refuse(request, error),
       );

@@ -350,7 +350,7 @@ export class WorkerIncarnation {
       read: (query, timeoutMillis, signal) => this.read(query, timeoutMillis, signal),
       readWithToken: (readToken, isWanted) => this.readWithToken(readToken, isWanted),
       changeMembers: (change) => this.#changeMembers(change),
-      askToJoin: (member, isNewcomer) => this.#withJobs(({ reconciler }) => reconciler.askToJoin(member, isNewcomer)),
+      askToJoin: (request) => this.#withJobs(({ reconciler }) => reconciler.askToJoin(request)),
       takeSnapshot: (queries) =>
         this.#withJobs(({ snapshots, scheduler }) => (queries ? snapshots.take(queries) : scheduler.takeNow())),
       skip: (index) => this.#withJobs(({ poisonWatch }) => poisonWatch.skip(index)),

@@ -3,21 +3,27 @@
  * verified that the cluster no longer needs the directory's data (joining.ts).
  *
  * A crash could leave half a journal, from which no scribe could start. So a marker file is written first, and every
- * start finishes the work if it finds the marker. The marker is in the folder `tls`, which a blank directory may have.
+ * start finishes the work if it finds the marker. The marker is in a folder that a blank directory may have.
  */
 import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { syncFolder } from '../../storage/blobs/new-file.ts';
-import { emptyDirectory, makeDirectory, removeFile, replaceFile } from '../operator/files/directories.ts';
+import {
+  BOOTSTRAP_FOLDER,
+  emptyDirectory,
+  makeDirectory,
+  removeFile,
+  replaceFile,
+} from '../operator/files/directories.ts';
 
 /** The names that a scribe's directory may hold (docs/internals/disk-format.md). No other file is ever deleted. */
 const OWN_FILES = [
   /^(IDENTITY|FORMATTING|WITNESS|LOCK|(segment|kept)-\w+\.log|spare-\w+\.seg|prepare\.tmp|.*\.corrupt)$/,
-  /^(blobs|workers|peers|no-secret|has-secret|tls|lost\+found)$/,
+  /^(blobs|workers|peers|no-secret|has-secret|tls|bootstrap|lost\+found)$/,
 ];
 
-const markIn = (directory: string): string => join(directory, 'tls', 'discarding');
+const markIn = (directory: string): string => join(directory, BOOTSTRAP_FOLDER, 'discarding');
 
 /** Returns the files in the directory that are not the scribe's. A directory with such files cannot be formatted. */
 export const foreignFilesIn = async (directory: string): Promise<string[]> =>

@@ -8,14 +8,16 @@
  * - Another node lists it. Otherwise a node that was scaled away would come back whenever it restarts.
  * - It has been restarted since the removal, or was off all lists for a time. Otherwise it would undo `members remove`.
  * - A quorum of the voters has all data, so that the scribe's copy is not needed.
+ * - The cluster's log has the scribe's last committed entry. The voters might have been restored from old copies.
  */
 
 import { NOT_A_MEMBER } from '../../base/alarms/kinds.ts';
 import { systemClock } from '../../base/clock.ts';
 import type { Logger } from '../../base/log.ts';
 import type { MembershipChange } from '../../core/membership.ts';
-import { isMember, votersOf } from '../../core/quorum.ts';
+import { isMember, membersOf, votersOf } from '../../core/quorum.ts';
 import type { Configuration, ScribeMember } from '../../core/types.ts';
+import { namesWorker } from '../../net/address.ts';
 import { askToJoin, type JoinAnswer } from '../../net/rpc/ask-to-join.ts';
 import type { ScribeStatus } from '../../net/status/status.ts';
 import { reaches } from '../../net/status/zones.ts';
@@ -59,7 +61,7 @@ export class Joining {
 
   constructor(options: JoiningOptions) {
     this.#options = options;
-    this.#isNewcomer = options.scribe.status().tail.index === 0;
+    this.#isNewcomer = !options.scribe.past.mayHaveVoted;
   }
 
   /**
@@ -75,7 +77,8 @@ export class Joining {
       if (status.state === 'ok' || status.state === 'removed') this.#isNewcomer = false;
       // A scribe that has only just started has not met its leader yet.
       const isForsaken = status.state === 'ok' && status.leader === null && !isFirst && !isAlone(status);
-      const why = isOutside || isForsaken ? await untilAborted(this.#ask(status), waiter.signal) : null;
+      const mustAsk = isOutside || isForsaken || needsLeaderToLook(status);
+      const why = mustAsk ? await untilAborted(this.#ask(status), waiter.signal) : null;
       if (why === DISCARDING) return;
       if (why === null || why === COPYING) this.#memberAt = systemClock.now();
       if (why === null || systemClock.now() - this.#memberAt < ALARM_MILLIS) alarms.clear(NOT_A_MEMBER);
@@ -95,14 +98,18 @@ export class Joining {
     const member = { scribeId, storageUuid, address };
     const { signal } = this.#options.waiter;
     try {
-      const contacts = await this.#options.contacts();
+      const listed = await this.#options.contacts();
+      // A scribe that was started without its peers, or with a stale list, knows others only from its configuration.
+      const configured = membersOf(status.configuration).map((it) => it.address);
+      const contacts = { ...listed, scribes: [...new Set([...listed.scribes, ...configured])] };
       if (this.#leader === null) {
         const leader = await findLeader(contacts, 0);
         if (leader.status.host.protocol < SINCE.frames.askToJoin!)
           return state === 'ok' ? null : await askOlderLeader(leader, status, this.#isNewcomer, contacts, signal);
         this.#leader = leader.address;
       }
-      const answer = await askToJoin(this.#leader, contacts, member, this.#isNewcomer);
+      const { committed } = this.#options.scribe.past;
+      const answer = await askToJoin(this.#leader, contacts, { member, isNewcomer: this.#isNewcomer, committed });
       signal.throwIfAborted();
       if (answer.isMember && state === 'ok') return null;
       this.#isNewcomer ||= answer.isMember && state === 'joining';
@@ -123,11 +130,18 @@ export class Joining {
     const { scribe, directory, log } = this.#options;
     const status = scribe.status();
     // A deposed leader may not know that this scribe has become a member.
-    if (answer.term < status.tail.term || answer.commitIndex < status.commitIndex)
-      throw new Error('the leader that has answered is behind this scribe');
+    if (answer.term < status.tail.term || answer.commitIndex < status.commitIndex) {
+      this.#leader = null;
+      return 'the leader that has answered does not count this scribe as a member, but is behind it; it keeps its data';
+    }
     this.#wasUnlisted ||= answer.isListed === false;
     const why = whyStaysOut(answer, this.#wasUnlisted || !scribe.hasFollowed);
     if (why !== null) return `${REMOVED}, ${why}`;
+    if (!answer.sharesHistory)
+      return (
+        'this scribe is no member, but keeps its data, because it has committed entries that the voters lack; ' +
+        `the voters may have been restored from old copies, so save ${directory} before you give this node an empty one`
+      );
     // A blank scribe without peers would form a second cluster.
     if ((status.peers?.length ?? 0) < 2) return `${REMOVED}, and joins again once it is started with its peers`;
     const foreign = await foreignFilesIn(directory);
@@ -149,6 +163,16 @@ function untilAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
     signal.addEventListener('abort', abort);
     work.then(resolve, reject).finally(() => signal.removeEventListener('abort', abort));
   });
+}
+
+/**
+ * True if the scribe's list lacks a voter, and the leader is a worker without a scribe. Such a leader may have no list
+ * itself, and then compares the lists with the members only after a scribe has asked it.
+ */
+function needsLeaderToLook({ state, leader, peers, configuration }: ScribeStatus): boolean {
+  if (state !== 'ok' || peers === undefined || leader === null || namesWorker(leader.address)) return false;
+  const voters = votersOf(configuration).map(({ address }) => address);
+  return peers.filter((address) => voters.includes(address)).length < voters.length;
 }
 
 const isAlone = ({ configuration, storageUuid }: ScribeStatus): boolean =>

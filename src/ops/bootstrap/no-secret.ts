@@ -64,7 +64,7 @@ export async function runWithoutSecret(
   } catch (error) {
     unlessFull(error);
   }
-  // Remove the empty folder `tls` that the bootstrap has left, or the command line would look for certificates in it.
+  // Remove the empty folder `tls` that earlier builds have left, or the command line would look for certificates there.
   await rmdir(join(directory, 'tls')).catch(() => {});
 }
 

@@ -32,7 +32,7 @@ export async function checkOwnership(peering: Peering, localVolume: LocalVolume,
   const { clusterId, scribeId, storageUuid, configuration, lastIndex } = formatted;
   const members = membersOf(configuration);
   const listed = members.find((member) => member.storageUuid === storageUuid);
-  if (members.length > 1 && !hasOthers && (listed?.address !== own.address || !usesTls)) {
+  if (members.length > 1 && !hasOthers && listed?.address !== own.address) {
     const why = `${directory} belongs to scribe ${scribeId} of a cluster that has other members`;
     const remedy = `start it with the same ${names.address}, ${names.peers} and ${names.secret} as before`;
     throw new ScriptoriumError('BAD_OPTION', `${names.peers}: ${why}; ${remedy}`);

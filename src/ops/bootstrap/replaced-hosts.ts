@@ -100,6 +100,9 @@ export function whyHeldBack(facts: RolloutFacts): string | null {
   const removable = leaving.filter((voter) => listersOf(voter).length === 0);
   const newcomers = listed.filter((address) => address !== ownAddress && !addressesOf(otherVoters).includes(address));
   if (removable.length <= newcomers.length) return null;
+  // The leader keeps such voters, because they may only be cut off (core/worker/reconciler.ts).
+  if (otherVoters.length % 2 === 0 && newcomers.length === 0 && !removable.some(isDelisted))
+    return `${stillCounts(removable[0]!)}, and does not answer; list it, or if it is gone, run \`members remove\``;
   return `${stillCounts(removable[0]!)} until the leader has removed it`;
 }
 

@@ -3,7 +3,7 @@
  * forming.ts decides each step of the bootstrap; this file queries the peers and does the writes.
  *
  * During the bootstrap, a scribe may "promise" to form a cluster with one list of first members. Until the directory is
- * formatted, the scribe's uuid and promises are kept in the file `tls/forming.json`, so that they survive a restart.
+ * formatted, the scribe's uuid and promises are kept in `bootstrap/forming.json`, so that they survive a restart.
  */
 
 import { existsSync } from 'node:fs';
@@ -26,7 +26,7 @@ import { CLUSTER_SUBLOG } from '../../storage/journal-types.ts';
 import { assertFinished } from '../../storage/unfinished-restore.ts';
 import { HEX_128 } from '../../wire/fields.ts';
 import { formatNonVoter, formatScribe } from '../operator/files/cluster-file.ts';
-import { makeDirectory, removeFile, replaceFile } from '../operator/files/directories.ts';
+import { BOOTSTRAP_FOLDER, makeDirectory, removeFile, replaceFile } from '../operator/files/directories.ts';
 import { OfflineJournal } from '../operator/offline/offline-journal.ts';
 import { finishDiscarding } from './discarding.ts';
 import { answerOf, type Blank, type FormingBan, nextStep, type Peer } from './forming.ts';
@@ -76,10 +76,12 @@ export function notOwn({ names }: Peering, { directory }: LocalVolume, why: stri
 }
 
 /**
- * Returns the path of the file with the bootstrap's state. The file is in the folder `tls`, because a directory must be
- * empty to be formatted as a journal, and `tls` is exempt from that rule.
+ * Returns the path of the file with the bootstrap's state. A directory must be empty to be formatted as a journal, but
+ * the file's folder is exempt from that rule.
  */
-const recordIn = (directory: string): string => join(directory, 'tls', 'forming.json');
+const recordIn = (directory: string): string => join(directory, BOOTSTRAP_FOLDER, 'forming.json');
+/** Returns where earlier builds kept that file. Nothing is written there, because `tls` may be read-only. */
+const earlierRecordIn = (directory: string): string => join(directory, 'tls', 'forming.json');
 
 /**
  * Returns the identity and configuration of the journal in the directory, or null if the directory is blank.
@@ -97,6 +99,7 @@ export async function readVolume({ directory, allowBuffered }: Volume): Promise<
   });
   if (offline === null) return null;
   try {
+    if (existsSync(earlierRecordIn(directory))) await removeFile(earlierRecordIn(directory));
     if (existsSync(dirname(recordIn(directory)))) await removeFile(recordIn(directory));
     const { configurations, logStart, tail } = await new JournalStore(offline.journal, CLUSTER_SUBLOG).recover(null);
     const newest = configurations.at(-1) ?? (await offline.objects()).atStart(logStart.index)?.configuration;
@@ -182,8 +185,8 @@ function banOf({ neverForm }: Volume, certified: CertifiedName | undefined): For
  * 2. We would then format the directory with that uuid, although we have forgotten the votes on the lost disk.
  */
 async function recall(peering: Peering, localVolume: LocalVolume): Promise<Blank> {
-  const path = recordIn(localVolume.directory);
-  const record = existsSync(path) ? await readRecord(path) : null;
+  const path = [recordIn(localVolume.directory), earlierRecordIn(localVolume.directory)].find((it) => existsSync(it));
+  const record = path === undefined ? null : await readRecord(path);
   if (record?.address === localVolume.own.address) return record;
   // The directory may have moved here, or a peer may be using the same directory right now.
   const former = peering.others.find(({ address }) => address === record?.address);

@@ -195,10 +195,26 @@ describe('a host that is stopped before its successor starts', () => {
   });
 
   test('starts its wait again after a sign of life', () => {
-    const unnoted = { ...REPLACED_HOST, delisted: '', newcomers: '', lists: all('bc') };
-    const fleetAt = (second: number) => (second === 20 ? { ...unnoted, lists: { ...all('bc'), a: 'abc' } } : unnoted);
+    const unnoted = { voters: 'abcd', lists: all('bcd') };
+    const fleetAt = (second: number) => (second === 20 ? { ...unnoted, lists: { ...all('bcd'), a: 'abcd' } } : unnoted);
     assert.equal(outcomeOf(fleetAt), 'remove a at 51');
   });
+});
+
+describe('a silent voter that no node has ever listed', () => {
+  table({
+    'stays among an odd number of voters': [
+      { voters: 'abcde', lists: all('abc') },
+      /scribe d, but it stays: .* may only be cut off.*members remove --id d/,
+    ],
+  });
+  table(
+    {
+      'is removed if it only raises the quorum': [{ voters: 'abcd', lists: all('abc') }, 'remove d'],
+      'is removed only until the number of voters is odd': [{ voters: 'abcdefgh', lists: all('abcde') }, 'remove f'],
+    },
+    stepsOf,
+  );
 });
 
 describe('a host that runs until its successor has joined', () => {

@@ -241,7 +241,7 @@ const anyScribe = (): Pod => scribes[below(scribes.length)]!;
 /** Wipes a scribe soon after it has picked its uuid: while it forms, joins or copies the log. */
 async function startAndWipeAgain(victim: Pod): Promise<void> {
   await startAll();
-  await until('a blank scribe picks its uuid', () => existsSync(join(victim.volume, 'tls')), 5);
+  await until('a blank scribe picks its uuid', () => existsSync(join(victim.volume, 'bootstrap')), 5);
   await sleep(below(MAX_DELAY_MILLIS));
   await victim.stop();
   wipe(victim);
@@ -265,7 +265,7 @@ async function statuses() {
 async function checkMembers(): Promise<void> {
   for (const pod of running()) await untilSays(pod, /^ok$/);
   for (const { volume } of scribes)
-    assert.deepEqual(readdirSync(join(volume, 'tls')), [], 'the picked uuid is forgotten');
+    assert.deepEqual(readdirSync(join(volume, 'bootstrap')), [], 'the picked uuid is forgotten');
   await until('the members are the present volumes', async () => {
     const all = await statuses();
     for (const { scribeId, storageUuid, address } of all) {

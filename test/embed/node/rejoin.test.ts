@@ -3,7 +3,7 @@
  * the test before it has left.
  */
 import assert from 'node:assert/strict';
-import { existsSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { silentLogger } from '../../../src/base/log.ts';
@@ -38,6 +38,9 @@ async function demandNewMember(formerUuid: string | undefined): Promise<void> {
 }
 
 test('a removed node that keeps running stays out, and says how it can join again', async () => {
+  // A file in place of the folder `tls` stands for a read-only mount: not even root can create anything in it.
+  mkdirSync(join(root, third));
+  writeFileSync(join(root, third, 'tls'), '');
   nodes = await Promise.all(peers.map(startAt));
   for (const node of nodes) await node.ready(LONG_DEADLINE);
   assert.equal(await nodes[0]!.commands.tick(undefined, LONG_DEADLINE), 1);

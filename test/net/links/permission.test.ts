@@ -105,7 +105,11 @@ test('N09: a scribe that is no member may ask for its own admission, but not for
   const certified = { clusterId: '0'.repeat(32), role: 'scribe', id: 'd' } as const;
   const codeFor = (scribeId: string) => {
     const member = { scribeId, storageUuid: '1'.repeat(32), address: 'd:1' };
-    return whyForbidden(certified, { kind: 'askToJoin', request: 1, member, isNewcomer: true }, true)?.code;
+    return whyForbidden(
+      certified,
+      { kind: 'askToJoin', request: 1, member, isNewcomer: true, committed: { index: 0, term: 0 } },
+      true,
+    )?.code;
   };
   assert.deepEqual([codeFor('d'), codeFor('e')], [undefined, 'FORBIDDEN']);
 });

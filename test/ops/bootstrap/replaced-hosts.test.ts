@@ -115,6 +115,10 @@ const NOT_READY: Readonly<Record<string, readonly [Situation, RegExp]>> = {
     { own: 'c', voters: 'abcde', lists: { c: 'cdef', d: 'cdef', e: 'cdef' } },
     /until the leader has removed it$/,
   ],
+  'while dead voters count that no node has ever listed': [
+    { own: 'a', voters: 'abcde', lists: { a: 'abc', b: 'abc', c: 'abc' } },
+    /at d .* list it, or if it is gone, run `members remove`$/,
+  ],
   'while another node still lists the host that it replaces': [SUCCESSOR, /give the new list to b$/],
   'even as the leader, while the host that it replaces counts': [
     { ...SUCCESSOR, hasServed: true, leads: true },

@@ -184,6 +184,9 @@ export async function returningNode(world: World): Promise<void> {
   const second = statusOfC();
   await relist([a, b]);
   await site.demandReason(c, /no other node lists it/);
+  // Without its peers, the removed node finds the leader through the members in its log.
+  site.restart(c, []);
+  await site.demandReason(c, /no other node lists it/);
   site.restart(c, nodes);
   await demandStaysOut(second.storageUuid);
   await relist(nodes);
@@ -206,4 +209,51 @@ export async function returningNode(world: World): Promise<void> {
   for (const node of nodes) site.restart(node, nodes);
   await demandReturn(fourth.storageUuid);
   await site.workload.check();
+}
+
+/** A newcomer that only lists itself dies with a part of the log. Its addition is cancelled, and later it restarts. */
+export async function halfCopiedNewcomer(world: World): Promise<void> {
+  const site = new Site(world);
+  const { cluster } = site;
+  const nodes = await site.form();
+  const fresh = site.host(1);
+  site.restart(fresh, [...nodes, fresh]);
+  const hasEntries = () => (cluster.serversOf(fresh)?.scribe?.status().durableIndex ?? 0) > 0;
+  demand(await world.until(60_000, hasEntries, 0.1), PROGRESS, () => `${fresh.name} copies nothing`);
+  cluster.kill(fresh);
+  await site.demandThat(PROGRESS, `${fresh.name} is no member`, () => {
+    const { scribes, outgoing, target } = site.configurationOf(nodes[0]);
+    return scribes.length === 3 && (outgoing ?? target) === undefined;
+  });
+  site.restart(fresh, [...nodes, fresh]);
+  await site.demandThat(PROGRESS, `${fresh.name} is ready`, () => cluster.serversOf(fresh)?.whyNotReady() === null);
+  await site.workload.check();
+}
+
+/** All other nodes are restored from copies that were made before a node joined. That node has the only full log. */
+export async function rolledBackMajority(world: World): Promise<void> {
+  const site = new Site(world);
+  const { cluster } = site;
+  const nodes = await site.form();
+  const copies = nodes.map((node) => cluster.copyOf(node));
+  const fresh = site.host(1);
+  const statusOf = (node: Worker) => cluster.serversOf(node)?.scribe?.status();
+  site.restart(fresh, [...nodes, fresh]);
+  await site.demandThat(PROGRESS, `${fresh.name} is ready`, () => cluster.serversOf(fresh)?.whyNotReady() === null);
+  await site.write();
+  const { storageUuid, tail } = statusOf(fresh)!;
+  cluster.kill(fresh);
+  for (const [at, node] of nodes.entries()) cluster.wipe(node, copies[at]);
+  // Each election adds a term and an entry, so the restored nodes overtake the lost history in both.
+  while ((statusOf(nodes[0])?.commitIndex ?? 0) <= tail.index || statusOf(nodes[0])!.term <= tail.term) {
+    for (const node of nodes) site.restart(node, [...nodes, fresh]);
+    await site.demandThat(
+      PROGRESS,
+      'the restored nodes serve',
+      () => cluster.serversOf(nodes[0])?.whyNotReady() === null,
+    );
+  }
+  site.restart(fresh, [...nodes, fresh]);
+  await site.demandReason(fresh, /keeps its data, because it has committed entries that the voters lack/);
+  demand(statusOf(fresh)!.storageUuid === storageUuid, UNNOTICED, () => `${fresh.name} has emptied its directory`);
 }

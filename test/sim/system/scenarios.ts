@@ -33,7 +33,13 @@ import {
   stalledExchange,
   wipedNode,
 } from './node-scenarios.ts';
-import { abandonedNewcomers, replacedHosts, returningNode } from './reconciler-scenarios.ts';
+import {
+  abandonedNewcomers,
+  halfCopiedNewcomer,
+  replacedHosts,
+  returningNode,
+  rolledBackMajority,
+} from './reconciler-scenarios.ts';
 import { coldExport, survivorAhead, survivorBehind } from './recovery-scenarios.ts';
 import {
   divergedReplay,
@@ -595,6 +601,8 @@ export const SCENARIOS = {
   replacedHosts,
   abandonedNewcomers,
   returningNode,
+  halfCopiedNewcomer,
+  rolledBackMajority,
   fleetLife,
   everyFleetAct,
 };

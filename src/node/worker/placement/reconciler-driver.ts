@@ -5,6 +5,8 @@
  *
  * The driver polls immediately when a link or the configuration changes, or when a scribe asks to join. Otherwise it
  * polls every second while something is to be done, and every few seconds while the lists agree with the members.
+ * A leader without a list of its own does not poll until a scribe asks it, so a cluster without lists is never polled.
+ * A scribe asks such a leader when its list lacks a voter (ops/bootstrap/joining.ts).
  *
  * Whether or not the worker leads, the driver also remembers the zone of each scribe, because a dead scribe can no
  * longer be asked for its zone.
@@ -19,11 +21,12 @@ import { isStable } from '../../../core/membership.ts';
 import { scribeKey } from '../../../core/messages.ts';
 import { isMember, isVoter, membersOf } from '../../../core/quorum.ts';
 import { REPLACE_AFTER_MILLIS } from '../../../core/timing.ts';
-import type { ScribeMember, StorageUuid } from '../../../core/types.ts';
+import type { EntryId, ScribeMember, StorageUuid } from '../../../core/types.ts';
 import type { AnsweringScribe, Observation } from '../../../core/worker/observation.ts';
 import { type Decision, Reconciler } from '../../../core/worker/reconciler.ts';
 import { namesWorker } from '../../../net/address.ts';
-import type { JoinAnswer } from '../../../net/rpc/ask-to-join.ts';
+import type { JoinAnswer, JoinRequest } from '../../../net/rpc/ask-to-join.ts';
+import { readBatchAt } from '../../../net/rpc/log-reader.ts';
 import type { FoundScribe, PeerAnswer } from '../../../net/rpc/status-queries.ts';
 import { type ScribeStatus, textsIn, type WorkerStatus } from '../../../net/status/status.ts';
 import { reaches, type SpareState, type SparesStatus, zoneOf } from '../../../net/status/zones.ts';
@@ -118,7 +121,7 @@ export class ReconcilerDriver implements DriverObserver {
    * Handles a scribe's request to join, and says what the scribe waits for. A scribe that `isNewcomer` is admitted as
    * soon as the reconciler's rules allow. Any other scribe only gets the answer. Rejects with NOT_LEADER.
    */
-  async askToJoin(member: ScribeMember, isNewcomer: boolean): Promise<JoinAnswer> {
+  async askToJoin({ member, isNewcomer, committed }: JoinRequest): Promise<JoinAnswer> {
     const { driver } = this.#worker;
     const { term } = driver.core;
     if (!this.#leads) throw driver.notLeader();
@@ -132,7 +135,21 @@ export class ReconcilerDriver implements DriverObserver {
     const verdict = this.#reconciler.verdictOn(member);
     const isOwnStep = 'change' in this.#decision && 'member' in this.#decision.change;
     const refusal = isOwnStep ? this.#refusal : null;
-    return { ...verdict, why: refusal ?? verdict.why, term, commitIndex: driver.core.commit };
+    const commitIndex = driver.core.commit;
+    const mayDiscard = !isNewcomer && verdict.isDispensable && verdict.isListed === true;
+    const sharesHistory = mayDiscard && committed.index <= commitIndex && (await this.#isInHistory(committed));
+    return { ...verdict, why: refusal ?? verdict.why, term, commitIndex, sharesHistory };
+  }
+
+  /** Whether the committed log has this entry. The entry's index must be committed. */
+  async #isInHistory({ index, term }: EntryId): Promise<boolean> {
+    if (index === 0) return true;
+    const { driver, members, options, signal } = this.#worker;
+    const batch = await readBatchAt(options.access, members.voterAddresses, index, signal);
+    if (batch !== null) return batch.term === term;
+    // The voters have dropped the entry. All that can be told now is that terms never decrease along a log.
+    const { base } = driver.core;
+    return base.index < index || base.term >= term;
   }
 
   stepped({ changed }: WorkerEffects, { kind }: WorkerEvent): void {
@@ -153,7 +170,8 @@ export class ReconcilerDriver implements DriverObserver {
   get #decides(): boolean {
     const { driver, options } = this.#worker;
     const { configuration } = driver.core.configuration;
-    const followsLists = options.listedPeers !== undefined && configuration.scribes.length > 1;
+    const hasLists = options.listedPeers !== undefined || this.#listed.length > 0;
+    const followsLists = hasLists && configuration.scribes.length > 1;
     const hasWork = this.#spareAddresses.length + this.#newcomers.size > 0 || !isStable(configuration);
     return this.#leads && (followsLists || hasWork);
   }

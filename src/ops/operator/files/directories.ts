@@ -23,13 +23,17 @@ export function makeDirectory(path: string): void {
   }
 }
 
+/** The folder in a scribe's directory for the files that must exist while the directory has no journal. */
+export const BOOTSTRAP_FOLDER = 'bootstrap';
+
 /**
- * Makes a scribe's directory blank again by removing the journal's files and the blobs. It keeps `lost+found` and
- * `tls`, because a blank directory may contain them. The directory itself stays too, because it may be a mount point.
+ * Makes a scribe's directory blank again by removing the journal's files and the blobs. It keeps the folders that a
+ * blank directory may contain. The directory itself stays too, because it may be a mount point.
  */
 export async function emptyDirectory(path: string): Promise<void> {
   for (const name of await readdir(path))
-    if (name !== 'lost+found' && name !== 'tls') await rm(join(path, name), { recursive: name === BLOBS_FOLDER });
+    if (!['lost+found', 'tls', BOOTSTRAP_FOLDER].includes(name))
+      await rm(join(path, name), { recursive: name === BLOBS_FOLDER });
 }
 
 /** The permissions of a file that holds a secret. */
