@@ -1,8 +1,8 @@
 /** Small real disks and generated records, for the tests that fill a disk and then look for the way out. */
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
+import { until } from '../../src/tools/cluster/until.ts';
 import { LoopDisk } from '../harness/loop-disk.ts';
-import { undoAfter } from '../harness/mount.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
 
 export const MEBIBYTE = 1024 * 1024;
@@ -11,7 +11,8 @@ export const SEGMENT_BYTES = 16 * MEBIBYTE;
 /** Mounts an empty ext4 file system until the test ends. */
 export function smallDisk(context: TestContext, mebibytes: number): LoopDisk {
   const disk = LoopDisk.create(join(temporaryDirectory(), 'disk'), mebibytes);
-  undoAfter(context, () => disk.remove());
+  // A scribe that has stopped writes nothing more, but a read that was under way keeps its file open for up to a second.
+  context.after(() => until('the files on the disk to be closed', () => disk.removeIfUnused() || undefined));
   return disk;
 }
 

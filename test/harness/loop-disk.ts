@@ -60,4 +60,9 @@ export class LoopDisk {
   remove(): void {
     shell('umount', this.path);
   }
+
+  /** Like `remove`, but returns false if that fails, as it does while a file on the disk is open. */
+  removeIfUnused(): boolean {
+    return spawnSync('umount', [this.path]).status === 0;
+  }
 }
