@@ -13,7 +13,7 @@ export const FLEET_MUTANTS: readonly SystemMutant[] = [
     name: 'one list that omits a voter is enough to remove that voter',
     scenario: 'fleetLife',
     caughtBy: 'healthy-voter-evicted',
-    seed: 1,
+    seed: 3,
     patches: [
       SHRINKS_EARLY,
       {
@@ -28,7 +28,7 @@ export const FLEET_MUTANTS: readonly SystemMutant[] = [
     name: 'a voter is removed without waiting for the listed node that replaces it',
     scenario: 'fleetLife',
     caughtBy: 'tolerance-lowered',
-    seed: 1,
+    seed: 16,
     patches: [SHRINKS_EARLY],
   },
   {
