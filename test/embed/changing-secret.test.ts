@@ -8,7 +8,7 @@ import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { silentLogger } from '../../src/base/log.ts';
 import { type NodeSettings, type Servers, startServers } from '../../src/embed/servers.ts';
-import { Client, type LogService } from '../../src/index.ts';
+import { Client } from '../../src/index.ts';
 import { freePorts } from '../../src/net/free-ports.ts';
 import { readBundles, writeObject } from '../../src/net/rpc/objects.ts';
 import { signCode, whyNotSigned } from '../../src/net/tls/code-signature.ts';
@@ -19,8 +19,8 @@ import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { environment, PROGRAM } from '../../src/tools/cluster/server-process.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { temporaryDirectory, writeTree } from '../harness/temporary.ts';
+import { read, untilSays, write } from './peers-rig.ts';
 
-const LONG = { deadlineMillis: 60_000 };
 const OLD = 'o'.repeat(32);
 const NEW = 'n'.repeat(32);
 const BOTH = { secret: NEW, previousSecret: OLD };
@@ -41,13 +41,6 @@ function machineOf(version: number) {
 
 const FIRST = machineOf(1);
 const SECOND = machineOf(2);
-const write = (service: LogService, text: string) => service.propose(Buffer.from(text), LONG);
-const read = async (service: LogService) => Buffer.from(await service.read(Buffer.of(0), LONG)).toString();
-
-const untilSays = (servers: Servers, why: RegExp) =>
-  until(`${why}`, () => why.test(servers.whyNotReady() ?? 'ready') || undefined).catch(() =>
-    assert.match(servers.whyNotReady() ?? 'ready', why),
-  );
 
 /** Repeats a command until its error has this text. On a busy host, a command may give up on a server too early. */
 const untilFails = (why: RegExp, ...args: readonly string[]) =>

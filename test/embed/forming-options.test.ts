@@ -20,20 +20,10 @@ import { launchWorker } from '../../src/start-worker.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { temporaryDirectory } from '../harness/temporary.ts';
+import { kill, untilSays } from './peers-rig.ts';
 
 const SEGMENT_BYTES = 16 * 1024 * 1024;
 const NAMES = ['a', 'b', 'c'];
-
-const untilSays = (servers: Servers, why: RegExp) =>
-  until(`${why}`, () => why.test(servers.whyNotReady() ?? 'ready') || undefined, 120_000).catch(() =>
-    assert.match(servers.whyNotReady() ?? 'ready', why),
-  );
-
-/** Stops the servers without the snapshot that a worker takes at an orderly stop, which saves time. */
-async function kill(servers: Servers): Promise<void> {
-  await servers.worker?.kill();
-  await servers.stop();
-}
 
 async function threeNodes(context: TestContext, settingsOf: (name: string) => NodeSettings = () => ({})) {
   const peers = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
